@@ -467,6 +467,17 @@ steps:
     inputs: {files: [clients/javascript/package.json]}
     limit: 20m
 
+  - name: buckets
+    about: Followers overlap at Garage and at a MinIO with versioning, files are removed and damaged, and each restore has every key.
+    in: [long]
+    run: |
+      internal/dev/scripts/toolchains.sh garage minio
+      internal/dev/scripts/buckets.sh
+    needs: [build]
+    packages: [openssl]
+    inputs: {}
+    limit: 15m
+
   - name: browsers
     about: Test kvnode/offline, its example and its tutorial in Chromium and Firefox, over 150 ms of round trip, under three bundlers, and during faults.
     in: [long]

@@ -42,13 +42,13 @@ func (sh *commands) backupCommand() *cli.Command {
 				Name: "verify", Usage: "check a backup and list its contents, without a node", ArgsUsage: "FILE", Action: sh.verify,
 				Description: "In place of FILE, name the destination of a continuous backup. The command then reads all its files, " +
 					"and lists those that are missing or damaged.",
-				Flags: []cli.Flag{keyFileFlag()},
+				Flags: destinationFlags(),
 			}, "kvnode backup verify carts.kvnode", "kvnode backup verify carts.kvnode --output json"),
 			shell.WithExamples(&cli.Command{
 				Name: "ls", Usage: "list the times that a continuous backup can restore, without a node", ArgsUsage: "DESTINATION", Action: sh.list,
 				Description: "Each row is a full backup with its increments. Any time from the first FROM on can be restored. The last TO " +
 					"does not advance while nothing changes. " + destinationHelp,
-				Flags: []cli.Flag{keyFileFlag()},
+				Flags: destinationFlags(),
 			}, "kvnode backup ls backups", "kvnode backup ls backups --output json"),
 		},
 	}, "kvnode backup carts.kvnode --force", "kvnode backup - carts sessions")
@@ -58,7 +58,7 @@ func (sh *commands) backup(c *cli.Context) error {
 	if c.Bool("follow") {
 		return sh.follow(c)
 	}
-	if err := refuseFlags(c, "needs --follow", "keep", "interval", "full-every", "full", "key-file"); err != nil {
+	if err := refuseFlags(c, "needs --follow", "keep", "interval", "full-every", "full", "key-file", "iam-role"); err != nil {
 		return err
 	}
 	switch name := c.Args().First(); {

@@ -22,14 +22,19 @@ const (
 	maxKeyFileBytes = 64 << 10
 
 	destinationHelp = "DESTINATION is a folder, or s3://BUCKET/PREFIX. For a bucket, set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or " +
-		"AWS_PROFILE, and if needed AWS_ENDPOINT_URL and AWS_REGION. No metadata service is asked for credentials."
+		"AWS_PROFILE, and if needed AWS_ENDPOINT_URL and AWS_REGION, which a profile may have too. A metadata service is asked for " +
+		"credentials only with --iam-role."
 )
 
 // keyFileVariable is not bound to its flag, because it must not affect the backups that are files.
 const keyFileVariable = "KVNODE_BACKUP_KEY_FILE"
 
-func keyFileFlag() cli.Flag {
-	return &cli.StringFlag{Name: "key-file", Usage: "`FILE` from age-keygen that encrypts a destination", DefaultText: "$" + keyFileVariable + ", or none"}
+// destinationFlags are those of openDestination.
+func destinationFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.StringFlag{Name: "key-file", Usage: "`FILE` from age-keygen that encrypts a destination", DefaultText: "$" + keyFileVariable + ", or none"},
+		&cli.BoolFlag{Name: "iam-role", Usage: "get the credentials for a bucket from the IAM role of this machine, task or pod"},
+	}
 }
 
 // isDestination tells a continuous backup from a file.
@@ -75,14 +80,11 @@ func openDestination(c *cli.Context, name string) (d continuous.Destination, _ e
 			return d, fmt.Errorf("read the key %s: %w", shell.Printable(path), err)
 		}
 	}
-	d.Store = objects.Folder(location)
-	if strings.HasPrefix(location, bucket.Scheme) {
-		d.Store, err = bucket.Open(bucket.Config{
-			Location: location,
-			Endpoint: cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL")),
-			Region:   cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")),
-		})
+	if !strings.HasPrefix(location, bucket.Scheme) {
+		d.Store = objects.Folder(location)
+		return d, refuseFlags(c, "needs a bucket, not a folder", "iam-role")
 	}
+	d.Store, err = bucket.Open(bucket.Config{Location: location, UsesRole: c.Bool("iam-role")})
 	return d, err
 }
 
@@ -146,9 +148,9 @@ func (sh *commands) verifyDestination(c *cli.Context, name string) error {
 	if err != nil || result.NumProblems == 0 {
 		return err
 	}
-	advice := "if the cluster still runs, delete any damaged files under chunks/, and restart the follower with --full"
+	advice := "a running follower repairs the latest state by itself; without the cluster, restore the rest with --skip-damaged"
 	if result.IsLatestIntact {
 		advice = "the latest state is intact, and the follower removes the others after --keep"
 	}
-	return reword.As(fmt.Sprintf("missing or damaged: %s: %s", shell.Plural(result.NumProblems, "file"), advice), kv.ErrBadBackup)
+	return reword.As(fmt.Sprintf("missing, damaged or archived: %s: %s", shell.Plural(result.NumProblems, "file"), advice), kv.ErrBadBackup)
 }

@@ -23,20 +23,20 @@ const (
 	minFullRounds            = 6
 
 	followHelp = "With --follow, the command keeps running, and keeps a backup of all tables current. " + destinationHelp + " It " +
-		"continues after its own restart, after an outage, and at another node of --addr. Of two followers, one stands by. From its first " +
-		"report on, the cluster's /statusz fails whenever this backup is behind, until you use --unfollow."
+		"continues after its own restart, after an outage, and at another node of --addr. Of two followers, one stands by. It reads " +
+		"the latest state back every 30 intervals, and repairs it with a full backup. From its first " +
+		"report on, the cluster's /statusz fails whenever this backup is behind or damaged, until you use --unfollow."
 )
 
 func followFlags() []cli.Flag {
-	return []cli.Flag{
+	return append([]cli.Flag{
 		&cli.BoolFlag{Name: "follow", Usage: "keep a continuous backup in the folder or bucket that takes the place of FILE"},
 		&cli.BoolFlag{Name: "unfollow", Usage: "tell the cluster to no longer expect that continuous backup; its files stay"},
 		&cli.DurationFlag{Name: "keep", Value: 30 * day, DefaultText: "30d", Usage: "with --follow: the `DURATION` for which a restore can go back"},
 		&cli.DurationFlag{Name: "interval", Value: 10 * time.Second, Usage: "with --follow: the `DURATION` between increments, up to 1m"},
 		&cli.DurationFlag{Name: "full-every", Value: day, DefaultText: "1d", Usage: "with --follow: the `DURATION` between full backups"},
-		&cli.BoolFlag{Name: "full", Usage: "with --follow: take a full backup at the start, for example because files are damaged"},
-		keyFileFlag(),
-	}
+		&cli.BoolFlag{Name: "full", Usage: "with --follow: take a full backup at the start, even of a cluster that is older than its backup"},
+	}, destinationFlags()...)
 }
 
 func (sh *commands) follow(c *cli.Context) error {

@@ -86,7 +86,7 @@ func (sh *commands) restore(c *cli.Context) error {
 		return err
 	}
 	defer func() { _ = from.Close() }()
-	if err := refuseFlags(c, "needs the destination of a continuous backup, not a file", "at", "prefix", "dry-run", "skip-damaged", "key-file"); err != nil {
+	if err := refuseFlags(c, "needs the destination of a continuous backup, not a file", "at", "prefix", "dry-run", "skip-damaged", "key-file", "iam-role"); err != nil {
 		return err
 	}
 	if err := sh.confirmReplacing(c, o); err != nil {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -23,14 +24,13 @@ const restoreContinuousHelp = "In place of FILE, name the destination of 'kvnode
 	"table needs the role admin."
 
 func restoreContinuousFlags() []cli.Flag {
-	return []cli.Flag{
+	return append([]cli.Flag{
 		&cli.StringFlag{Name: "at", Usage: "from a destination: the state at a `TIME`, such as 2030-01-31T12:00:00Z or '2h ago'", DefaultText: "the latest"},
 		&cli.StringFlag{Name: "prefix", Usage: "from a destination: only the keys with this `PREFIX`, as ordinary edits"},
 		&cli.BoolFlag{Name: "dry-run", Usage: "with --prefix: only list the keys that would change"},
 		&cli.BoolFlag{Name: "old-members", Usage: "with --replace: also bring back the members that spaces had at that time"},
-		&cli.BoolFlag{Name: "skip-damaged", Usage: "from a destination: leave out the values of content tables whose files are missing or damaged"},
-		keyFileFlag(),
-	}
+		&cli.BoolFlag{Name: "skip-damaged", Usage: "from a destination: do without the files that are missing or damaged, and say what is lacking"},
+	}, destinationFlags()...)
 }
 
 func (sh *commands) restoreContinuous(c *cli.Context, name string, o kv.RestoreOptions) error {
@@ -62,6 +62,9 @@ func (sh *commands) restoreContinuous(c *cli.Context, name string, o kv.RestoreO
 		if len(state.Tables()) == 0 {
 			return errors.New("the members of spaces do not go back, because removed ones would return: to do that anyway, use --replace --old-members")
 		}
+		if deletesNewerKeys := selection.Prefix != "" && o.Mode == kv.RestoreReplace; deletesNewerKeys && len(state.Gaps) > 0 {
+			return errors.New("restore: files are damaged, and --prefix with --replace would delete the keys that only they have: leave out --replace")
+		}
 		sh.describeState(state)
 		err = apply(ctx, c, client, state, o)
 		if replacesCluster := state.IsForNewCluster && len(o.Tables) == 0 && selection.Prefix == ""; replacesCluster && err == nil {
@@ -73,6 +76,12 @@ func (sh *commands) restoreContinuous(c *cli.Context, name string, o kv.RestoreO
 
 func (sh *commands) describeState(state *continuous.State) {
 	sh.Notef("restoring the state of %s", continuous.FormatTime(state.Time))
+	for _, gap := range state.Gaps {
+		for _, file := range gap.Files {
+			sh.Notef("kvnode: warning: skipped because it is %s: %s", file.Problem, file.File)
+		}
+		sh.Notef("kvnode: warning: %s", describeGap(gap))
+	}
 	if len(state.OnlyInFull) > 0 {
 		sh.Notef("kvnode: warning: sharded tables are as in the full backup of %s: %s", continuous.FormatTime(state.FullTime), shell.JoinList(state.OnlyInFull))
 	}
@@ -82,6 +91,25 @@ func (sh *commands) describeState(state *continuous.State) {
 				name, continuous.FormatTime(time.UnixMilli(at)))
 		}
 	}
+}
+
+func describeGap(gap continuous.Gap) string {
+	subjects := gap.Tables
+	if gap.HasPlugins {
+		subjects = append(slices.Clone(subjects), "the plugins")
+	}
+	if len(subjects) == 0 {
+		return "other files have all that was skipped"
+	}
+	var period string
+	if !gap.From.IsZero() {
+		period += " after " + continuous.FormatTime(gap.From)
+	}
+	if !gap.To.IsZero() {
+		period += " up to " + continuous.FormatTime(gap.To)
+	}
+	return fmt.Sprintf("this state may lack the changes%s to: %s. A key that has not changed since is as it was before, even if it was deleted",
+		period, shell.JoinList(subjects))
 }
 
 // expectFollower keeps a new server from running without a backup unnoticed.
@@ -111,14 +139,18 @@ func selectionOf(c *cli.Context, tables []string) (s continuous.Selection, err e
 
 // explainReading adds the next step to an error that has kept a restore from writing anything.
 func explainReading(err error) error {
-	_, isOfFile := errors.AsType[*continuous.FileError](err)
+	bad, isOfFile := errors.AsType[*continuous.FileError](err)
 	_, isOfTable := errors.AsType[*continuous.NoTableError](err)
-	hint := "find the latest intact state with 'kvnode backup verify DESTINATION', and pass its time with --at"
+	hint := "restore all that the other files have with --skip-damaged, or pass the time of an intact state from 'kvnode backup verify DESTINATION' with --at"
 	switch {
 	case isOfTable:
 		return &notInBackupError{"restore: " + err.Error()}
 	case !isOfFile:
 		return fmt.Errorf("restore: %w", err)
+	case bad.IsArchived():
+		hint = "have the bucket's service bring back the archived files, which 'kvnode backup verify DESTINATION' lists, and try again"
+	case errors.Is(err, continuous.ErrLostMarks):
+		hint = "erased values could return, so nothing is restored without that file: bring it back, or restore a state that is newer than it"
 	case errors.Is(err, continuous.ErrDamagedValue):
 		hint = "restore all other keys with --skip-damaged"
 	case errors.Is(err, continuous.ErrLatestMembers):

@@ -1,6 +1,6 @@
 package bucket_test
 
-// A mock gives the answers in which services differ. internal/dev/scripts/lost-server.sh uses a real one.
+// A mock gives the answers in which services differ. internal/dev/scripts/lost-server.sh and buckets.sh use real ones.
 
 import (
 	"context"
@@ -11,28 +11,35 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
-	"sync"
+	"strings"
 	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/cli/internal/bucket"
+	"github.com/kvnode/kvnode/internal/sync/continuous/objects"
 )
 
-// serve starts a mock, and hides the credentials of whoever runs the test.
+// serve starts a mock, and hides the AWS settings of whoever runs the test. Every service that the library may ask is the mock.
 func serve(t *testing.T, answer http.HandlerFunc) bucket.Config {
 	t.Helper()
-	for _, name := range []string{"AWS_ACCESS_KEY", "AWS_SECRET_KEY", "AWS_SESSION_TOKEN", "AWS_PROFILE"} {
-		t.Setenv(name, "")
+	for _, variable := range os.Environ() {
+		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "AWS_") {
+			t.Setenv(name, "")
+		}
 	}
+	server := httptest.NewServer(answer)
+	t.Cleanup(server.Close)
 	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", filepath.Join(t.TempDir(), "credentials"))
 	t.Setenv("AWS_CONFIG_FILE", filepath.Join(t.TempDir(), "config"))
 	t.Setenv("AWS_ACCESS_KEY_ID", "id")
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
-	server := httptest.NewServer(answer)
-	t.Cleanup(server.Close)
-	return bucket.Config{Location: "s3://backups/shop/", Endpoint: server.URL, Region: "here"}
+	t.Setenv("AWS_REGION", "here")
+	for _, name := range []string{"AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_STS", "AWS_EC2_METADATA_SERVICE_ENDPOINT"} {
+		t.Setenv(name, server.URL)
+	}
+	return bucket.Config{Location: "s3://backups/shop/"}
 }
 
 func open(t *testing.T, answer http.HandlerFunc) *bucket.Bucket {
@@ -49,36 +56,18 @@ func refusal(status int, code string) http.HandlerFunc {
 	}
 }
 
-func TestCreateKeepsAFileThatExists(t *testing.T) {
-	var files sync.Map
+func TestWriteSetsNoCondition(t *testing.T) {
+	var stored atomic.Value
 	b := open(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("If-None-Match") != "" {
+			refusal(http.StatusBadRequest, "InvalidArgument")(w, r)
+			return
+		}
 		body, _ := io.ReadAll(r.Body)
-		if _, exists := files.Load(r.URL.Path); exists && r.Header.Get("If-None-Match") == "*" {
-			refusal(http.StatusPreconditionFailed, "PreconditionFailed")(w, r)
-			return
-		}
-		files.Store(r.URL.Path, string(body))
+		stored.Store(r.URL.Path + " " + string(body))
 	})
-	require.NoError(t, b.Create(t.Context(), "log/1", []byte("first")))
-	require.ErrorIs(t, b.Create(t.Context(), "log/1", []byte("second")), fs.ErrExist)
-	stored, _ := files.Load("/backups/shop/log/1")
-	require.Equal(t, "first", stored)
-}
-
-func TestAServiceWithoutConditionsGetsOnlyOne(t *testing.T) {
-	var numRefused, numStored atomic.Int32
-	b := open(t, func(w http.ResponseWriter, r *http.Request) {
-		if r.Header.Get("If-None-Match") == "" {
-			numStored.Add(1)
-			return
-		}
-		numRefused.Add(1)
-		refusal(http.StatusNotImplemented, "NotImplemented")(w, r)
-	})
-	require.NoError(t, b.Create(t.Context(), "a", []byte("1")))
-	require.NoError(t, b.Create(t.Context(), "b", []byte("2")))
-	require.EqualValues(t, 1, numRefused.Load())
-	require.EqualValues(t, 2, numStored.Load())
+	require.NoError(t, b.Write(t.Context(), "log/1", []byte("first")))
+	require.Equal(t, "/backups/shop/log/1 first", stored.Load())
 }
 
 func TestReadRepeatsACutTransfer(t *testing.T) {
@@ -106,7 +95,7 @@ func TestReadAsksForTheRegionAgain(t *testing.T) {
 			_, _ = io.WriteString(w, "abc")
 		}
 	})
-	cfg.Region = ""
+	t.Setenv("AWS_REGION", "")
 	b, err := bucket.Open(cfg)
 	require.NoError(t, err)
 	data, err := b.Read(t.Context(), "a")
@@ -132,9 +121,68 @@ func TestRefusalsNameTheNextStep(t *testing.T) {
 	require.ErrorIs(t, err, bucket.ErrRefused)
 	require.ErrorContains(t, err, "read s3://backups/shop/a: refused (SignatureDoesNotMatch): check that the AWS credentials")
 
-	err = open(t, refusal(http.StatusForbidden, "QuotaExceeded")).Create(t.Context(), "a", nil)
+	err = open(t, refusal(http.StatusForbidden, "QuotaExceeded")).Write(t.Context(), "a", nil)
 	require.ErrorContains(t, err, "check the bucket's quota")
 	require.NotErrorIs(t, err, bucket.ErrRefused, "a follower must keep running, so that it removes old files")
+}
+
+func TestAWrongClockAndAnExpiredSessionAreNamedForEachRequest(t *testing.T) {
+	causes := map[string]http.HandlerFunc{
+		"this machine's clock differs": refusal(http.StatusForbidden, "RequestTimeTooSkewed"),
+		"the AWS session has expired":  refusal(http.StatusBadRequest, "TokenRefreshRequired"),
+		"AWS_REGION":                   refusal(http.StatusBadRequest, "AuthorizationHeaderMalformed"),
+	}
+	for cause, answer := range causes {
+		ctx, b := t.Context(), open(t, answer)
+		_, ofStat := b.Stat(ctx, "a")
+		_, ofRead := b.Read(ctx, "a")
+		for _, err := range []error{ofStat, ofRead, b.Write(ctx, "a", nil), b.Remove(ctx, "a")} {
+			require.ErrorContains(t, err, cause)
+		}
+	}
+	_, err := open(t, causes["this machine's clock differs"]).Read(t.Context(), "a")
+	require.NotErrorIs(t, err, bucket.ErrRefused, "a follower that starts before the clock is set must keep running")
+	_, err = open(t, refusal(http.StatusBadRequest, "ExpiredToken")).Stat(t.Context(), "a")
+	require.ErrorContains(t, err, "the AWS session has expired")
+}
+
+// Ceph answers like this to credentials that may list only a prefix.
+func TestAFileThatIsDeniedAndNotListedIsMissing(t *testing.T) {
+	b := open(t, func(w http.ResponseWriter, r *http.Request) {
+		if !strings.HasPrefix(r.FormValue("prefix"), "shop/") {
+			refusal(http.StatusForbidden, "AccessDenied")(w, r)
+			return
+		}
+		_, _ = io.WriteString(w, "<ListBucketResult><Contents><Key>shop/ab</Key></Contents></ListBucketResult>")
+	})
+	_, err := b.Read(t.Context(), "a")
+	require.ErrorIs(t, err, fs.ErrNotExist)
+	_, err = b.Stat(t.Context(), "a")
+	require.ErrorIs(t, err, fs.ErrNotExist)
+	_, err = b.Read(t.Context(), "ab")
+	require.ErrorIs(t, err, bucket.ErrRefused)
+}
+
+func TestAnArchivedFileIsKnownAsSuch(t *testing.T) {
+	for class, isArchived := range map[string]bool{"GLACIER": true, "DEEP_ARCHIVE": true, "GLACIER_IR": false, "STANDARD_IA": false, "ARCHIVE": false} {
+		b := open(t, func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Last-Modified", "Thu, 31 Jan 2030 12:00:00 GMT")
+			w.Header().Set("X-Amz-Storage-Class", class)
+			_, _ = fmt.Fprintf(w, "<ListBucketResult><Contents><Key>shop/a</Key><StorageClass>%s</StorageClass></Contents></ListBucketResult>", class)
+		})
+		info, err := b.Stat(t.Context(), "a")
+		require.NoError(t, err)
+		require.Equal(t, isArchived, info.IsArchived, class)
+		var listed []objects.Info
+		for info, err := range b.Walk(t.Context(), "") {
+			require.NoError(t, err)
+			listed = append(listed, info)
+		}
+		require.Equal(t, []objects.Info{{Name: "a", IsArchived: isArchived}}, listed)
+	}
+	_, err := open(t, refusal(http.StatusForbidden, "InvalidObjectState")).Read(t.Context(), "a")
+	require.ErrorIs(t, err, objects.ErrArchived)
+	require.NotContains(t, err.Error(), "credentials")
 }
 
 // twoPages answers a listing of log/ with its first page, and leaves the second to another handler.
@@ -179,11 +227,13 @@ func TestAListingIsCompleteOrFails(t *testing.T) {
 func TestOpenChecksItsSettingsWithoutARequest(t *testing.T) {
 	cfg := serve(t, func(http.ResponseWriter, *http.Request) { t.Error("Open has sent a request") })
 	for _, location := range []string{"s3://", "s3://backups//shop", "s3://backups/shop?region=here"} {
-		_, err := bucket.Open(bucket.Config{Location: location, Endpoint: cfg.Endpoint})
+		_, err := bucket.Open(bucket.Config{Location: location})
 		require.ErrorContains(t, err, "s3://BUCKET/PREFIX", location)
 	}
-	_, err := bucket.Open(bucket.Config{Location: cfg.Location, Endpoint: cfg.Endpoint + "/backups"})
+	t.Setenv("AWS_ENDPOINT_URL_S3", os.Getenv("AWS_ENDPOINT_URL")+"/backups")
+	_, err := bucket.Open(cfg)
 	require.ErrorContains(t, err, "without a path")
+	t.Setenv("AWS_ENDPOINT_URL_S3", "")
 
 	t.Setenv("AWS_ACCESS_KEY_ID", "")
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "")

@@ -76,14 +76,19 @@ install_zig() {
 }
 
 # This is not a language, but the S3 service for the tests of backups.
-install_seaweedfs() {
-	local folder=$toolchains/seaweedfs-4.18
-	if [[ ! -x $folder/bin/weed ]]; then
-		command -v micromamba >/dev/null || { echo "toolchains.sh: install micromamba, or put SeaweedFS at $folder/bin/weed" >&2; exit 1; }
-		micromamba create --quiet --yes --prefix "$folder" --override-channels --channel conda-forge seaweedfs=4.18 >/dev/null
+# conda_program PACKAGE VERSION PROGRAM: install from conda-forge into the folder PACKAGE-VERSION.
+conda_program() {
+	local folder=$toolchains/$1-$2
+	if [[ ! -x $folder/bin/$3 ]]; then
+		command -v micromamba >/dev/null || { echo "toolchains.sh: install micromamba, or put $1 $2 at $folder/bin/$3" >&2; exit 1; }
+		micromamba create --quiet --yes --prefix "$folder" --override-channels --channel conda-forge "$1=$2" >/dev/null
 	fi
-	echo "seaweedfs 4.18"
+	echo "$1 $2"
 }
+
+install_seaweedfs() { conda_program seaweedfs 4.18 weed; }
+install_garage() { conda_program garage 2.2.0 garage; }
+install_minio() { conda_program minio-server 2025.01.20.14.49.07 minio; }
 
 install_assemblyscript() {
 	npm_package assemblyscript assemblyscript@0.28.20

@@ -124,5 +124,8 @@ func describeBackup(b kv.BackupStatus) string {
 			cause += "; its last problem was: " + b.Problem
 		}
 	}
+	if b.Behind <= maxBackupLag {
+		return fmt.Sprintf("the continuous backup to %s: %s", b.Destination, cause)
+	}
 	return fmt.Sprintf("the continuous backup to %s is %s behind: %s", b.Destination, b.Behind.Round(time.Second), cause)
 }

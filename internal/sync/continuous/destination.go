@@ -10,6 +10,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"github.com/kvnode/kvnode/internal/base/reword"
+	"github.com/kvnode/kvnode/internal/model/increment"
 	"github.com/kvnode/kvnode/internal/sync/continuous/objects"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -17,13 +18,14 @@ import (
 const (
 	formatFile    = "kvnode-backup"
 	formatText    = "kvnode continuous backup %d\nkey %s\n"
-	formatVersion = 1
+	formatVersion = 2
 
-	logFolder      = "log/"
-	dataFolder     = "data/"
-	usesFolder     = "uses/"
-	erasuresFolder = "erasures/"
-	chunksFolder   = "chunks/"
+	logFolder       = "log/"
+	confirmedFolder = "confirmed/"
+	dataFolder      = "data/"
+	usesFolder      = "uses/"
+	erasuresFolder  = "erasures/"
+	chunksFolder    = "chunks/"
 
 	// numTransfers is how many small files are read or written at once.
 	numTransfers = 8
@@ -32,7 +34,7 @@ const (
 // ErrUnusable means that a destination needs another key or release, or has other files. Trying again does not help.
 var ErrUnusable = errors.New("unusable destination")
 
-// FileError reports a missing or damaged file. It wraps kv.ErrBadBackup.
+// FileError reports a missing, damaged or archived file. It wraps kv.ErrBadBackup.
 type FileError struct {
 	File    string `json:"file"`
 	Problem string `json:"problem"`
@@ -40,16 +42,25 @@ type FileError struct {
 
 // The values of FileError.Problem.
 const (
-	missing = "missing"
-	damaged = "damaged"
+	missing  = "missing"
+	damaged  = "damaged"
+	archived = "archived"
 )
 
 func (e *FileError) Error() string { return "the backup's file " + e.File + " is " + e.Problem }
 func (e *FileError) Unwrap() error { return kv.ErrBadBackup }
 
-func isFileError(err error) bool {
-	_, is := errors.AsType[*FileError](err)
-	return is
+// IsArchived reports whether the file is in a storage class that cannot be read, such as Glacier.
+func (e *FileError) IsArchived() bool { return e.Problem == archived }
+
+func isFileError(err error) bool { return problemOf(err) != "" }
+
+// problemOf returns FileError.Problem, or "" for any other error.
+func problemOf(err error) string {
+	if bad, isOfFile := errors.AsType[*FileError](err); isOfFile {
+		return bad.Problem
+	}
+	return ""
 }
 
 // Destination is where a continuous backup is kept. It is safe for concurrent use.
@@ -58,31 +69,27 @@ type Destination struct {
 	Key   Key
 }
 
-// checkFormat returns a FileError if the destination does not say what it is.
-func (d Destination) checkFormat(ctx context.Context) error {
-	text, err := d.Store.Read(ctx, formatFile)
-	if errors.Is(err, fs.ErrNotExist) {
-		return &FileError{formatFile, missing}
-	}
+// checkFormat returns the version of the format, or a FileError if the destination does not say what it is.
+func (d Destination) checkFormat(ctx context.Context) (version int, _ error) {
+	text, err := d.readStored(ctx, formatFile)
 	if err != nil {
-		return err
+		return 0, err
 	}
-	var version int
 	var key string
 	_, err = fmt.Sscanf(string(text), formatText, &version, &key)
 	switch noKey := (Key{}).fingerprint(); {
 	case version > formatVersion:
-		return d.unusable(fmt.Sprintf("has format %d: use a release that reads it", version))
+		return version, d.unusable(fmt.Sprintf("has format %d: use a release that reads it", version))
 	case err != nil:
-		return &FileError{formatFile, damaged}
+		return version, &FileError{formatFile, damaged}
 	case key == d.Key.fingerprint():
-		return nil
+		return version, nil
 	case key == noKey:
-		return d.unusable("is not encrypted: leave out --key-file, or begin an encrypted backup in a new destination")
+		return version, d.unusable("is not encrypted: leave out --key-file, or begin an encrypted backup in a new destination")
 	case d.Key.fingerprint() == noKey:
-		return d.unusable("is encrypted: pass its key with --key-file")
+		return version, d.unusable("is encrypted: pass its key with --key-file")
 	}
-	return d.unusable("is encrypted with another key: pass that one with --key-file")
+	return version, d.unusable("is encrypted with another key: pass that one with --key-file")
 }
 
 func (d Destination) unusable(why string) error {
@@ -104,27 +111,28 @@ func (d Destination) checkEmpty(ctx context.Context) error {
 }
 
 func (d Destination) writeFormat(ctx context.Context) error {
-	err := d.Store.Create(ctx, formatFile, fmt.Appendf(nil, formatText, formatVersion, d.Key.fingerprint()))
-	if errors.Is(err, fs.ErrExist) {
-		return d.checkFormat(ctx)
+	return d.Store.Write(ctx, formatFile, fmt.Appendf(nil, formatText, formatVersion, d.Key.fingerprint()))
+}
+
+// renewFormat replaces a format file that is bad or older. Release 0.4.0 then refuses the log instead of misreading it.
+func (d Destination) renewFormat(ctx context.Context) error {
+	version, err := d.checkFormat(ctx)
+	if isOlder := err == nil && version < formatVersion; isOlder || isFileError(err) {
+		return d.writeFormat(ctx)
 	}
 	return err
 }
 
-func (d Destination) create(ctx context.Context, name string, data []byte) error {
+func (d Destination) write(ctx context.Context, name string, data []byte) error {
 	stored, err := d.Key.encode(name, data)
 	if err != nil {
 		return fmt.Errorf("encrypt %s: %w", name, err)
 	}
-	return d.Store.Create(ctx, name, stored)
+	return d.Store.Write(ctx, name, stored)
 }
 
-// ensure is create for a name that determines the contents. The file exists, for example, if an answer was lost.
-func (d Destination) ensure(ctx context.Context, name string, data []byte) error {
-	if err := d.create(ctx, name, data); !errors.Is(err, fs.ErrExist) {
-		return err
-	}
-	return nil
+func (d Destination) writeAs(ctx context.Context, name string, v any) error {
+	return d.write(ctx, name, increment.Encode(v))
 }
 
 func (d Destination) exists(ctx context.Context, name string) (bool, error) {
@@ -135,11 +143,19 @@ func (d Destination) exists(ctx context.Context, name string) (bool, error) {
 	return err == nil, err
 }
 
-func (d Destination) read(ctx context.Context, name string) ([]byte, error) {
+func (d Destination) readStored(ctx context.Context, name string) ([]byte, error) {
 	stored, err := d.Store.Read(ctx, name)
-	if errors.Is(err, fs.ErrNotExist) {
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
 		return nil, &FileError{name, missing}
+	case errors.Is(err, objects.ErrArchived):
+		return nil, &FileError{name, archived}
 	}
+	return stored, err
+}
+
+func (d Destination) read(ctx context.Context, name string) ([]byte, error) {
+	stored, err := d.readStored(ctx, name)
 	if err != nil {
 		return nil, err
 	}
@@ -156,21 +172,4 @@ func readAs[T any](ctx context.Context, d Destination, name string) (v T, _ erro
 		err = &FileError{name, damaged}
 	}
 	return v, err
-}
-
-// walk visits the files in a folder and below it.
-func (d Destination) walk(ctx context.Context, folder string, visit func(objects.Info) error) error {
-	for info, err := range d.Store.List(ctx, folder) {
-		switch {
-		case err != nil:
-		case strings.HasSuffix(info.Name, "/"):
-			err = d.walk(ctx, info.Name, visit)
-		default:
-			err = visit(info)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }

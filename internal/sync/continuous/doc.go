@@ -3,12 +3,26 @@
 // # The log
 //
 // A [Follower] asks a node for an increment every few seconds (package increment). If that has changes, it stores the
-// increment with the chunks that the destination lacks, and then creates the next entry of the log. Only that entry
-// makes them count, so a crash leaves nothing but unused files. The entry has the follower's whole state (log.go).
+// increment with the chunks that the destination lacks, and then the next entry of the log. Only that entry makes them
+// count, so a crash leaves nothing but unused files. The entry has the follower's whole state (entry.go).
 //
-// No file is ever changed. Creating an entry fails if its number is taken, so of two followers one wins, and the other
-// stands by. An entry also names its cluster, and the follower of another cluster is refused, unless that cluster was
-// restored from the destination while this entry was its last.
+// An entry names its cluster, and the follower of another cluster is refused, unless that cluster was restored from the
+// destination while this entry was its last.
+//
+// # Two followers
+//
+// Many services cannot refuse a write because its name is taken, so nothing depends on that. Each entry has a name of its
+// own, and names its predecessor. Two followers that write at once make two siblings with one number. Each of those is a
+// whole state, and the log is a tree (log.go).
+//
+// After storing an entry, a follower lists the entries with that number. If it finds only its own, it stores a
+// confirmation, and its round has succeeded. Of two siblings, at least the later one sees the other, so at most one is
+// confirmed. The latest state is the entry with the highest number: the confirmed one, or else the newest. A follower
+// continues that entry, and stands by for a while if it is another's.
+//
+// So the latest state has all that any round has confirmed: an entry with a higher number was read from the cluster after
+// one with this number was stored, and an unconfirmed sibling never wins. A confirmation also shows that its entry has
+// existed, which nothing else does for the last one.
 //
 // # Generations
 //
@@ -24,21 +38,28 @@
 //
 // A generation is removed once the next one is older than Config.Keep, so the latest never is (prune.go).
 //
+// # Damage
+//
+// The follower reads back what the latest state needs (scrub.go). If a file is bad, it reports the backup as behind, and
+// begins a new generation, which stores the bad chunks again (checker.go). A restore can skip bad files (gaps.go).
+//
 // # Erasures
 //
 // The marks of erasures are also stored in files of their own. A restore of an earlier state applies all later marks,
-// and those of the cluster, and can read them even if a later increment is damaged (erasures.go).
+// and those of the cluster, and can read them even if a later increment is damaged (marks.go).
 //
 // # Files
 //
-//	kvnode-backup           the version of this format, and a hash of the public key
-//	log/THOUSANDS/NUMBER    an entry, with its increment if that is small
-//	data/NUMBER-ID-PART     a part of a larger increment, or of a full backup
-//	uses/NUMBER-ID-PART     the chunks that its values have
-//	erasures/NUMBER-ID-PART its marks
-//	chunks/XX/NAME          a chunk, under its SHA-256, or an HMAC of that
+//	kvnode-backup              the version of this format, and a hash of the public key
+//	log/THOUSANDS/NUMBER-ID    an entry, with its increment if that is small; in format 1, without -ID
+//	confirmed/THOUSANDS/NUMBER the confirmation of an entry; format 1 has none
+//	data/NUMBER-ID-PART        a part of a larger increment, or of a full backup
+//	uses/NUMBER-ID-PART        the chunks that its values have
+//	erasures/NUMBER-ID-PART    its marks
+//	chunks/XX/NAME             a chunk, under its SHA-256, or an HMAC of that
 //
 // All but the first begin with the SHA-256 of their name and contents, and are then encrypted if there is a key.
+// A file is replaced only to repair it. A follower continues a log of format 1 in format 2.
 package continuous
 
 // Design decisions.

@@ -3,15 +3,11 @@ package continuous
 import (
 	"context"
 	"errors"
-	"fmt"
-	"iter"
 	"maps"
-	"slices"
 
 	"github.com/kvnode/kvnode/internal/model/archive"
 	"github.com/kvnode/kvnode/internal/model/erasure"
 	"github.com/kvnode/kvnode/internal/model/increment"
-	"github.com/kvnode/kvnode/internal/sync/continuous/objects"
 )
 
 // erasures has the marks that apply to a State.
@@ -73,66 +69,6 @@ func (x *erasures) addRecord(r increment.Record) error {
 		x.add(r.Erasures)
 	}
 	return nil
-}
-
-// readLater adds the marks of the entries after the chosen one. If a file of marks is lost, its increment has them too.
-func (x *erasures) readLater(ctx context.Context, d Destination, chosen, last *entry) error {
-	err := x.readFiles(ctx, d, chosen, last)
-	if !isFileError(err) {
-		return err
-	}
-	for e, err := range d.entriesDown(ctx, last.Number, chosen.Number+1) {
-		if err == nil && e.Changes.NumErasures > 0 {
-			err = each(d.records(ctx, &e.Changes), x.addRecord)
-		}
-		if err != nil {
-			return fmt.Errorf("read the later erasures: %w", err)
-		}
-	}
-	return nil
-}
-
-func (x *erasures) readFiles(ctx context.Context, d Destination, chosen, last *entry) error {
-	numRead := 0
-	err := each(d.erasureFiles(ctx, func(number uint64) bool { return number > chosen.Number }), func(some archive.Erasures) error {
-		numRead++
-		x.add(&some)
-		return nil
-	})
-	if err == nil && numRead < last.NumErasureFiles-chosen.NumErasureFiles {
-		return &FileError{erasuresFolder, missing}
-	}
-	return err
-}
-
-// readEarlier skips a damaged file, since the state normally has the same marks.
-func (x *erasures) readEarlier(ctx context.Context, d Destination, chosen *entry) error {
-	var all erasures
-	for some, err := range d.erasureFiles(ctx, func(number uint64) bool { return number <= chosen.Number }) {
-		if err != nil && !isFileError(err) {
-			return err
-		}
-		all.add(&some)
-	}
-	x.earlier = &all.index
-	return nil
-}
-
-// erasureFiles yields the marks that were stored for some entries.
-func (d Destination) erasureFiles(ctx context.Context, isWanted func(number uint64) bool) iter.Seq2[archive.Erasures, error] {
-	var names []string
-	err := d.walk(ctx, erasuresFolder, func(file objects.Info) error {
-		if number, ok := numberIn(file.Name); ok && isWanted(number) {
-			names = append(names, file.Name)
-		}
-		return nil
-	})
-	if err != nil {
-		return func(yield func(archive.Erasures, error) bool) { yield(archive.Erasures{}, err) }
-	}
-	return prefetch(ctx, slices.Values(names), func(ctx context.Context, name string) (archive.Erasures, error) {
-		return readAs[archive.Erasures](ctx, d, name)
-	})
 }
 
 // CheckErasures fails if the cluster has erased keys of the state's tables since WriteArchive began. A restore may have

@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"slices"
 	"time"
@@ -50,16 +49,20 @@ type Follower struct {
 	id  string
 
 	// end is valid if isLoaded is set. position is that of its entry, or a later one with the same data.
-	end             logEnd
-	isLoaded        bool
+	end      logEnd
+	isLoaded bool
+	// hasUnconfirmed says that this follower may have stored an entry after end.
+	hasUnconfirmed  bool
 	position        increment.Position
 	hasGoneBack     bool
 	standbyUntil    time.Time
 	hasMetLostChunk bool
 	onlyInFull      []string
 	maintenance     maintenance
+	checker         checker
 
-	// The background task shares these.
+	// The background tasks share these.
+	badChunks     badChunks
 	used          usedChunks
 	chunkUploads  singleflight.Group
 	chunkRequests chan struct{}
@@ -69,19 +72,24 @@ type Follower struct {
 func NewFollower(cfg Config) *Follower {
 	f := &Follower{cfg: cfg, id: rand.Text(), chunkRequests: make(chan struct{}, numChunkRequests)}
 	f.maintenance = maintenance{follower: f, isFullWanted: cfg.StartsWithFull}
+	f.checker = checker{follower: f, scrubber: newScrubber(cfg.Destination, &f.badChunks)}
 	return f
 }
 
-// Close stops the background task.
-func (f *Follower) Close() { f.maintenance.stop() }
+// Close stops the background tasks.
+func (f *Follower) Close() {
+	f.maintenance.stop()
+	f.checker.close()
+}
 
 // Round stores what has changed. If it returns nil, the destination has every write that was acknowledged before the call.
-// It may start a background task, which ends with ctx.
+// It may start background tasks, which end with ctx.
 func (f *Follower) Round(ctx context.Context) error {
 	if err := f.refresh(ctx); err != nil {
 		return err
 	}
-	f.maintenance.collect() // before the increment is read, which must be newer than a full backup that its entry names
+	f.maintenance.task.collect() // before the increment is read, which must be newer than a full backup that its entry names
+	f.checker.task.collect()
 	a, isFull, err := f.fetch(ctx)
 	if err != nil {
 		return err
@@ -92,13 +100,17 @@ func (f *Follower) Round(ctx context.Context) error {
 		return ErrNoTables
 	case isEmpty:
 		return nil // a new server, which must not claim the destination before it is restored
-	case a.summary.HasChanges || f.maintenance.needsEntry():
+	case a.summary.HasChanges, f.maintenance.needsEntry():
+		err = f.append(ctx, a, isFull)
+	case !f.end.isConfirmed():
+		// An older sibling could still take the place of the last entry, but not that of its successor.
 		err = f.append(ctx, a, isFull)
 	default:
 		f.position = a.summary.Position
 	}
 	f.noteOnlyInFull(a.summary.OnlyInFull)
 	if f.end.isIntact() && !errors.Is(err, ErrStandby) {
+		f.checker.startIfDue(ctx)
 		f.maintenance.startIfDue(ctx, a.head.Time(), err == nil) // a full destination must still get rid of old backups
 	}
 	return err
@@ -116,35 +128,37 @@ func (f *Follower) refresh(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	isOwn := end.isIntact() && end.last.Author == f.id && end.number > f.end.number // the answer to its creation was lost
-	isOfRival := f.isLoaded && end.number > f.end.number && !isOwn
+	hasGrown := f.isLoaded && end.number > f.end.number
+	isOwn := hasGrown && end.isIntact() && end.last.Author == f.id // its confirmation has failed
+	isUnchanged := end.number == f.end.number && end.id() == f.end.id()
 	f.setEnd(end)
-	if !isOwn {
+	if !isOwn && !isUnchanged {
 		f.maintenance.stop()
 	}
-	if isOfRival {
+	if isOfRival := hasGrown && !isOwn; isOfRival {
 		f.standbyUntil = time.Now().Add(standbyRounds * f.cfg.Interval)
 		return ErrStandby
 	}
 	return nil
 }
 
-// isEndCurrent also notices an outage or an emptied destination while the cluster is idle.
+// isEndCurrent also notices an outage or an emptied destination while the cluster is idle. It misses an entry of another
+// follower that is not confirmed, which appendEntry then finds.
 func (f *Follower) isEndCurrent(ctx context.Context) (bool, error) {
-	if !f.isLoaded || f.end.number == 0 {
+	if !f.end.isIntact() || f.hasUnconfirmed {
 		return false, nil
 	}
 	d := f.cfg.Destination
-	if hasLast, err := d.exists(ctx, entryName(f.end.number)); !hasLast {
+	if hasLast, err := d.exists(ctx, f.end.last.name); !hasLast {
 		return false, err
 	}
-	hasNext, err := d.exists(ctx, entryName(f.end.number+1))
+	hasNext, err := d.exists(ctx, numberedName(confirmedFolder, f.end.number+1))
 	return !hasNext, err
 }
 
 // prepare finds the end of the log, and marks a new destination as ours.
 func (d Destination) prepare(ctx context.Context, hadEntries bool) (logEnd, error) {
-	unmarked := d.checkFormat(ctx)
+	_, unmarked := d.checkFormat(ctx)
 	if unmarked != nil && !isFileError(unmarked) {
 		return logEnd{}, unmarked
 	}
@@ -153,7 +167,9 @@ func (d Destination) prepare(ctx context.Context, hadEntries bool) (logEnd, erro
 	case err != nil, unmarked == nil:
 		return end, err
 	case end.last != nil:
-		err = d.Store.Remove(ctx, formatFile)
+		// The entry proves the format and the key.
+	case problemOf(unmarked) == archived:
+		err = d.unusable("is archived as a whole: remove the bucket's rule that archives files, and follow into a new destination")
 	case hadEntries:
 		// A share has been unmounted, for example. A new backup would end up on the disk that it is meant to outlive.
 		err = fmt.Errorf("the backup in %s has disappeared: bring it back, or restart the follower to begin a new one", d.Store)
@@ -168,7 +184,7 @@ func (d Destination) prepare(ctx context.Context, hadEntries bool) (logEnd, erro
 
 func (f *Follower) setEnd(end logEnd) {
 	f.end, f.isLoaded = end, true
-	f.hasGoneBack = false
+	f.hasGoneBack, f.hasUnconfirmed = false, false
 	switch {
 	case end.isIntact():
 		f.position = end.last.Summary.Position
@@ -207,30 +223,39 @@ func (f *Follower) fetch(ctx context.Context) (_ *answer, isFull bool, _ error) 
 	return a, true, err
 }
 
-// append stores an increment, and creates its entry.
+// append stores an increment and its entry.
 func (f *Follower) append(ctx context.Context, a *answer, isFull bool) error {
-	changes, err := (&upload{follower: f, answer: a, skipsLost: f.hasMetLostChunk}).run(ctx, f.end.number+1)
+	last := cmp.Or(f.end.last, new(entry))
+	if mayBeOfFormat1 := !last.Changes.HasLinkedMarks; mayBeOfFormat1 {
+		if err := f.cfg.Destination.renewFormat(ctx); err != nil {
+			return err
+		}
+	}
+	u := &upload{follower: f, answer: a, lastMarks: last.lastMarks(), skipsLost: f.hasMetLostChunk}
+	changes, err := u.run(ctx, f.end.number+1)
 	f.hasMetLostChunk = errors.Is(err, kv.ErrContentLost)
 	if err != nil {
 		return err
 	}
-	e := f.nextEntry(a, changes, isFull)
-	if err := f.cfg.Destination.createEntry(ctx, e); err != nil {
+	e := f.nextEntry(last, a, changes, isFull)
+	f.hasUnconfirmed = true
+	if err := f.cfg.Destination.appendEntry(ctx, e); err != nil {
 		return err
 	}
-	f.setEnd(logEnd{e.Number, e})
+	f.setEnd(logEnd{number: e.Number, confirmed: e.confirmation(), last: e})
 	if e.Generation.First == e.Number {
-		f.maintenance.isFullWanted, f.maintenance.hasGap = false, false
+		f.maintenance.isFullWanted = false
 		f.cfg.Log.Info("stored a full backup", "tables", len(e.Summary.Position.Tables), "bytes", e.Generation.Bytes)
 	}
 	return nil
 }
 
-func (f *Follower) nextEntry(a *answer, changes stream, isFull bool) *entry {
-	last, now := cmp.Or(f.end.last, new(entry)), a.head.Made
+func (f *Follower) nextEntry(last *entry, a *answer, changes stream, isFull bool) *entry {
+	now := a.head.Made
 	e := &entry{
 		Number: f.end.number + 1, Author: f.id, Previous: last.Changes.ID, Changes: changes, Head: *a.head, Summary: *a.summary,
-		Generation: last.Generation, LastChange: last.LastChange, NumErasureFiles: last.NumErasureFiles + changes.NumErasures,
+		Generation: last.Generation, LastChange: last.LastChange, EarlierMarks: last.lastMarks(), NumUnlinkedMarks: last.NumUnlinkedMarks,
+		name: entryName(changes.ID),
 	}
 	e.Emptied = f.emptiedTables(last, a)
 	e.Oldest = cmp.Or(max(last.Oldest, f.maintenance.oldest.First), e.Number)
@@ -239,9 +264,9 @@ func (f *Follower) nextEntry(a *answer, changes stream, isFull bool) *entry {
 	}
 	switch full := f.maintenance.full; {
 	case isFull:
-		e.Generation = generation{After: e.Number - 1, First: e.Number, Began: now, Earliest: now}
+		e.Generation = generation{After: e.Number - 1, First: e.Number, Previous: e.Previous, Began: now, Earliest: now}
 	case full != nil:
-		e.Generation = generation{Full: &full.stream, After: full.after, First: e.Number, Began: now, Earliest: now, Bytes: full.stream.Bytes}
+		e.Generation = generation{Full: &full.stream, After: full.after, First: e.Number, Previous: e.Previous, Began: now, Earliest: now, Bytes: full.stream.Bytes}
 	}
 	e.Generation.Earliest = min(e.Generation.Earliest, now)
 	e.Generation.Latest = max(e.Generation.Latest, now)
@@ -249,24 +274,19 @@ func (f *Follower) nextEntry(a *answer, changes stream, isFull bool) *entry {
 	return e
 }
 
-// createEntry returns ErrStandby if another follower has taken the number.
-func (d Destination) createEntry(ctx context.Context, e *entry) error {
-	name := entryName(e.Number)
-	isTaken, err := d.exists(ctx, name) // some services would replace it
-	if err == nil && !isTaken {
-		err = d.create(ctx, name, increment.Encode(e))
-		isTaken = errors.Is(err, fs.ErrExist)
-	}
-	if !isTaken {
+// appendEntry stores and confirms an entry. It returns ErrStandby if another one has the same number. Both then stay, since
+// a third follower may already have continued either.
+func (d Destination) appendEntry(ctx context.Context, e *entry) error {
+	if err := d.writeAs(ctx, e.name, e); err != nil {
 		return err
 	}
-	// The S3 client repeats a request whose answer was lost, so the entry may be this one.
-	stored, err := d.readEntry(ctx, e.Number)
-	if err != nil || stored.Changes.ID == e.Changes.ID {
+	switch hasSibling, err := d.hasSibling(ctx, e); {
+	case err != nil:
 		return err
+	case hasSibling:
+		return ErrStandby
 	}
-	d.discard(ctx, &e.Changes)
-	return ErrStandby
+	return d.confirm(ctx, e)
 }
 
 func (f *Follower) noteOnlyInFull(tables []string) {

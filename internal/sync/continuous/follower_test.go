@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -213,7 +212,7 @@ func TestAGapInTheLogCausesAFullBackup(t *testing.T) {
 		for _, key := range []string{"a", "b", "c"} {
 			w.edit(f, key, "1")
 		}
-		delete(w.store.files, "log/000000/000000002")
+		w.store.damage(w.store.entry(2), removal)
 		w.idle(f, 4*time.Hour)
 		require.Equal(w.t, w.node.snapshot(), must(w.restore(time.Time{})))
 	})
@@ -250,16 +249,13 @@ func TestVerifyFindsEachBadFileAndNoRestoreUsesIt(t *testing.T) {
 		w.idle(f, day+2*time.Hour)
 		w.edit(f, "c", "3")
 		w.edit(f, "c", "4")
-		for _, name := range slices.Sorted(maps.Keys(w.store.files)) {
+		f.Close()
+		isConfirmation := func(name string) bool { return strings.HasPrefix(name, "confirmed/") } // which no state needs
+		for _, name := range slices.DeleteFunc(w.store.names(""), isConfirmation) {
 			intact := w.store.files[name]
-			for _, problem := range []string{"damaged", "missing"} {
-				w.store.files[name] = file{data: append([]byte{intact.data[0] ^ 1}, intact.data[1:]...)}
-				if problem == "missing" {
-					if name == "log/000000/000000005" {
-						continue // nothing shows that the last entry has existed
-					}
-					delete(w.store.files, name)
-				}
+			for problem, kind := range map[string]string{"damaged": flip, "missing": removal, "archived": archiving} {
+				w.store.files[name] = intact
+				w.store.damage(name, kind)
 				found := must(w.cfg.Destination.Verify(ctx))
 				require.Equal(w.t, []continuous.FileError{{File: name, Problem: problem}}, found.Problems)
 				if got, err := w.restore(time.Time{}); err == nil {
@@ -271,7 +267,7 @@ func TestVerifyFindsEachBadFileAndNoRestoreUsesIt(t *testing.T) {
 			w.store.files[name] = intact
 		}
 
-		w.store.files["log/000000/000000005"] = file{}
+		w.store.damage(w.store.entry(5), truncation)
 		w.edit(w.follower(), "d", "5")
 		require.Equal(w.t, w.node.snapshot(), must(w.restore(time.Time{})))
 	})

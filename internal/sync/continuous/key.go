@@ -19,6 +19,15 @@ type Key struct {
 	recipient age.Recipient
 	// secret hides the hashes of chunks, which would show that the cluster has a known file.
 	secret []byte
+	// emptySize is the length of an encrypted file without contents.
+	emptySize int64
+}
+
+func newKey(identity age.Identity, recipient age.Recipient, secret string) (Key, error) {
+	k := Key{identity: identity, recipient: recipient, secret: []byte(secret)}
+	empty, err := k.encode("", nil)
+	k.emptySize = int64(len(empty))
+	return k, err
 }
 
 // ParseKey reads a file that age-keygen has written.
@@ -30,9 +39,9 @@ func ParseKey(text []byte) (Key, error) {
 	if all, _ := age.ParseIdentities(bytes.NewReader(trimmed)); len(all) == 1 { // the error could quote the key
 		switch id := all[0].(type) {
 		case *age.X25519Identity:
-			return Key{id, id.Recipient(), []byte(id.String())}, nil
+			return newKey(id, id.Recipient(), id.String())
 		case *age.HybridIdentity:
-			return Key{id, id.Recipient(), []byte(id.String())}, nil
+			return newKey(id, id.Recipient(), id.String())
 		}
 	}
 	return Key{}, errors.New("it must be UTF-8 text with exactly one line AGE-SECRET-KEY-...: use the file that 'age-keygen -o FILE' has written")
@@ -67,6 +76,16 @@ func (k Key) encode(name string, data []byte) ([]byte, error) {
 	_, err = io.Copy(w, io.MultiReader(bytes.NewReader(checksum(name, data)), bytes.NewReader(data)))
 	err = cmp.Or(err, w.Close())
 	return out.Bytes(), err
+}
+
+// storedSize returns the length of what encode makes of some bytes. age has a header of a fixed length for one recipient,
+// and adds a tag to each block.
+func (k Key) storedSize(size int64) int64 {
+	const blockBytes, tagBytes = 64 << 10, 16
+	if k.identity == nil {
+		return sha256.Size + size
+	}
+	return k.emptySize + size + (sha256.Size+size-1)/blockBytes*tagBytes
 }
 
 // decode is the inverse of encode.

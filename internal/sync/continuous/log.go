@@ -1,6 +1,7 @@
 package continuous
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,72 +10,25 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/kvnode/kvnode/internal/base/reword"
-	"github.com/kvnode/kvnode/internal/model/archive"
-	"github.com/kvnode/kvnode/internal/model/increment"
+	"github.com/kvnode/kvnode/internal/sync/continuous/objects"
 	"github.com/kvnode/kvnode/kv"
 )
 
-// entriesPerFolder lets two short listings find the end of a long log.
+// entriesPerFolder lets a few short listings find the end of a long log.
 const entriesPerFolder = 1000
 
-// entry is one entry of the log. Its times are the cluster's, in Unix milliseconds.
-type entry struct {
-	// Number begins at 1.
-	Number uint64 `cbor:"1,keyasint"`
-	// Author identifies the process that has written it, and Previous is Changes.ID of the entry before.
-	Author   string `cbor:"2,keyasint"`
-	Previous string `cbor:"3,keyasint,omitempty"`
-	Changes  stream `cbor:"4,keyasint"`
-	// Head and Summary are those of Changes.
-	Head       archive.Head      `cbor:"5,keyasint"`
-	Summary    increment.Summary `cbor:"6,keyasint"`
-	Generation generation        `cbor:"7,keyasint"`
-	// Oldest is generation.First of the oldest generation that is kept.
-	Oldest uint64 `cbor:"8,keyasint"`
-	// LastChange is the latest entry whose increment has changes and is not a full backup.
-	LastChange uint64 `cbor:"9,keyasint,omitempty"`
-	// NumErasureFiles counts those of this entry and all before it.
-	NumErasureFiles int `cbor:"10,keyasint,omitempty"`
-	// Emptied has the time of the last state before a table may have lost its keys; see emptied.go.
-	Emptied map[string]int64 `cbor:"11,keyasint,omitempty"`
+func subfolder(folder string, number uint64) string {
+	return fmt.Sprintf("%s%06d/", folder, number/entriesPerFolder)
 }
 
-// generation describes a generation up to one of its entries.
-type generation struct {
-	// Full needs the increments after the entry After, at least up to First. It is nil if that of First is full itself.
-	Full  *stream `cbor:"1,keyasint,omitempty"`
-	After uint64  `cbor:"2,keyasint"`
-	First uint64  `cbor:"3,keyasint"`
-	// Began is the time of First, and Earliest and Latest bound those of all entries. A wrong clock leaves those out of order.
-	Began    int64 `cbor:"4,keyasint"`
-	Earliest int64 `cbor:"5,keyasint"`
-	Latest   int64 `cbor:"7,keyasint"`
-	// Bytes includes the chunks that were uploaded for it.
-	Bytes int64 `cbor:"6,keyasint"`
+// numberedName is the name of a confirmation, and of an entry of format 1. The names of all other entries begin with it.
+func numberedName(folder string, number uint64) string {
+	return fmt.Sprintf("%s%09d", subfolder(folder, number), number)
 }
 
-// token is added to the ancestors of a cluster that is restored while this entry is the last.
-func (e *entry) token() uint64 { return increment.Hash(e.Changes.ID) }
-
-// wasRestoredInto is false for a cluster that was restored from a file, or for a rehearsal before this entry was written.
-func (e *entry) wasRestoredInto(cluster *answer) bool {
-	return slices.Contains(cluster.head.Lineage.Ancestors, e.token())
-}
-
-// isContinuedBy reports whether a cluster knows all that this entry does.
-func (e *entry) isContinuedBy(cluster *answer) bool {
-	own, theirs := e.Summary.Position, cluster.summary.Position
-	return own.IsOf(theirs.Origins) && !theirs.IsBefore(own) || e.wasRestoredInto(cluster)
-}
-
-func entryFolder(number uint64) string {
-	return fmt.Sprintf("%s%06d/", logFolder, number/entriesPerFolder)
-}
-
-func entryName(number uint64) string { return fmt.Sprintf("%s%09d", entryFolder(number), number) }
+func entryName(id string) string { return subfolder(logFolder, numberOf(id)) + id }
 
 // numberIn returns the number with which the last part of a name begins.
 func numberIn(name string) (_ uint64, ok bool) {
@@ -83,31 +37,163 @@ func numberIn(name string) (_ uint64, ok bool) {
 	return n, err == nil
 }
 
-func (d Destination) readEntry(ctx context.Context, number uint64) (*entry, error) {
-	return readAs[*entry](ctx, d, entryName(number))
+// numberOf is numberIn for an ID or a name that a follower has made. It returns 0 for "".
+func numberOf(name string) uint64 {
+	n, _ := numberIn(name)
+	return n
 }
 
-// entriesDown yields the entries from one number down to another, with an error for each that cannot be read.
-func (d Destination) entriesDown(ctx context.Context, from, to uint64) iter.Seq2[*entry, error] {
-	numbers := func(yield func(uint64) bool) {
-		for n := from; n >= max(to, 1); n-- {
-			if !yield(n) {
+// confirmation says that an entry was stored before any other with its number. It also shows that the entry has existed.
+type confirmation struct {
+	ID string `cbor:"1,keyasint"`
+	// LastMarks is entry.lastMarks, which a restore needs if the entry is lost.
+	LastMarks string `cbor:"2,keyasint,omitempty"`
+}
+
+func (e *entry) confirmation() confirmation {
+	return confirmation{ID: e.Changes.ID, LastMarks: e.lastMarks()}
+}
+
+func (d Destination) confirm(ctx context.Context, e *entry) error {
+	return d.writeAs(ctx, numberedName(confirmedFolder, e.Number), e.confirmation())
+}
+
+func (d Destination) readConfirmation(ctx context.Context, number uint64) (confirmation, error) {
+	return readAs[confirmation](ctx, d, numberedName(confirmedFolder, number))
+}
+
+// hasSibling reports whether another entry has the number of a stored one.
+func (d Destination) hasSibling(ctx context.Context, e *entry) (bool, error) {
+	for file, err := range d.Store.Walk(ctx, numberedName(logFolder, e.Number)) {
+		if isOther := file.Name != e.name; isOther || err != nil {
+			return err == nil, err
+		}
+	}
+	return false, nil
+}
+
+// siblings has the entries with one number. There are several only if followers have written at the same time.
+type siblings struct {
+	number uint64
+	// intact begins with the newest.
+	intact []*entry
+	bad    []*FileError
+}
+
+// pick returns the entry with an ID, or the newest one if the ID has another number.
+func (s siblings) pick(id string) (*entry, error) {
+	isNamed := numberOf(id) == s.number
+	for _, e := range s.intact {
+		if !isNamed || e.Changes.ID == id {
+			return e, nil
+		}
+	}
+	unnamed := numberedName(logFolder, s.number)
+	for _, bad := range s.bad {
+		if !isNamed || bad.File == entryName(id) || bad.File == unnamed {
+			return nil, bad
+		}
+	}
+	if isNamed {
+		return nil, &FileError{entryName(id), missing}
+	}
+	return nil, &FileError{unnamed, missing}
+}
+
+func (d Destination) readEntry(ctx context.Context, name string) (*entry, error) {
+	e, err := readAs[*entry](ctx, d, name)
+	if err != nil {
+		return nil, err
+	}
+	e.name = name
+	return e, nil
+}
+
+// listedNumber has the names of the entries with one number, or the error of their listing.
+type listedNumber struct {
+	number uint64
+	names  []string
+	err    error
+}
+
+func (d Destination) readSiblings(ctx context.Context, listed listedNumber) (siblings, error) {
+	s := siblings{number: listed.number}
+	for _, name := range listed.names {
+		e, err := d.readEntry(ctx, name)
+		switch bad, isOfFile := errors.AsType[*FileError](err); {
+		case isOfFile:
+			s.bad = append(s.bad, bad)
+		case err != nil:
+			return s, err
+		default:
+			s.intact = append(s.intact, e)
+		}
+	}
+	slices.SortFunc(s.intact, func(a, b *entry) int {
+		return cmp.Or(cmp.Compare(b.Head.Made, a.Head.Made), cmp.Compare(a.name, b.name))
+	})
+	return s, listed.err
+}
+
+// namesDown yields each number from one down to another, and lists each folder when it gets there.
+func (d Destination) namesDown(ctx context.Context, from, to uint64) iter.Seq[listedNumber] {
+	return func(yield func(listedNumber) bool) {
+		var names map[uint64][]string
+		var err error
+		for n := from; n >= max(to, 1) && err == nil; n-- {
+			if entersFolder := n == from || (n+1)%entriesPerFolder == 0; entersFolder {
+				names, err = d.namesByNumber(ctx, subfolder(logFolder, n))
+			}
+			if !yield(listedNumber{n, names[n], err}) {
 				return
 			}
 		}
 	}
-	return prefetch(ctx, numbers, d.readEntry)
 }
 
-// lastReadable returns the last entry between two numbers that is intact, or nil.
-func (d Destination) lastReadable(ctx context.Context, from, to uint64) (*entry, error) {
-	if from < max(to, 1) {
-		return nil, nil
+func (d Destination) namesByNumber(ctx context.Context, folder string) (map[uint64][]string, error) {
+	names := map[uint64][]string{}
+	err := each(d.Store.Walk(ctx, folder), func(file objects.Info) error {
+		if n, ok := numberIn(file.Name); ok {
+			names[n] = append(names[n], file.Name)
+		}
+		return nil
+	})
+	return names, err
+}
+
+// siblingsDown yields the entries from one number down to another. Its errors are not about files.
+func (d Destination) siblingsDown(ctx context.Context, from, to uint64) iter.Seq2[siblings, error] {
+	return prefetch(ctx, d.namesDown(ctx, from, to), d.readSiblings)
+}
+
+// ancestry yields an entry and its ancestors, one for each number from one down to another, with an error for each that
+// cannot be read. id is that of the first, or "" if it is not known.
+func (d Destination) ancestry(ctx context.Context, id string, from, to uint64) iter.Seq2[*entry, error] {
+	return func(yield func(*entry, error) bool) {
+		for s, err := range d.siblingsDown(ctx, from, to) {
+			var e *entry
+			if err == nil {
+				e, err = s.pick(id)
+			}
+			if !yield(e, err) {
+				return
+			}
+			if err == nil {
+				id = e.Previous
+			}
+		}
 	}
-	if e, err := d.readEntry(ctx, from); !isFileError(err) {
-		return e, err
+}
+
+// lastReadable returns the first intact entry of an ancestry, or nil.
+func (d Destination) lastReadable(ctx context.Context, id string, from, to uint64) (*entry, error) {
+	if isNamed := numberOf(id) == from && from >= max(to, 1); isNamed {
+		if e, err := d.readEntry(ctx, entryName(id)); !isFileError(err) { // which saves a listing
+			return e, err
+		}
 	}
-	for e, err := range d.entriesDown(ctx, from-1, to) {
+	for e, err := range d.ancestry(ctx, id, from, to) {
 		if !isFileError(err) {
 			return e, err
 		}
@@ -129,113 +215,107 @@ func (d Destination) numbersIn(ctx context.Context, folder string) (all []uint64
 	return all, nil
 }
 
-// logEnd is the end of a log. Both fields are zero if that is empty.
-type logEnd struct {
-	// number is that of the last file, and last the last entry that is intact.
-	number uint64
-	last   *entry
-}
-
-func (e logEnd) isIntact() bool { return e.last != nil && e.last.Number == e.number }
-
-func (d Destination) findEnd(ctx context.Context) (end logEnd, _ error) {
-	folders, err := d.numbersIn(ctx, logFolder)
-	for i := len(folders) - 1; i >= 0 && err == nil && end.last == nil; i-- {
-		var numbers []uint64
-		if numbers, err = d.numbersIn(ctx, entryFolder(folders[i]*entriesPerFolder)); len(numbers) > 0 {
-			end.number = max(end.number, slices.Max(numbers))
-			end.last, err = d.lastReadable(ctx, slices.Max(numbers), numbers[0])
+// numbersDown yields the numbers of the files in each subfolder that has any, beginning with the last subfolder.
+func (d Destination) numbersDown(ctx context.Context, folder string) iter.Seq2[[]uint64, error] {
+	return func(yield func([]uint64, error) bool) {
+		thousands, err := d.numbersIn(ctx, folder)
+		if err != nil {
+			yield(nil, err)
+			return
+		}
+		for _, thousand := range slices.Backward(thousands) {
+			numbers, err := d.numbersIn(ctx, subfolder(folder, thousand*entriesPerFolder))
+			if isEmpty := len(numbers) == 0 && err == nil; !isEmpty && !yield(numbers, err) {
+				return
+			}
 		}
 	}
+}
+
+func (d Destination) lastNumberIn(ctx context.Context, folder string) (uint64, error) {
+	for numbers, err := range d.numbersDown(ctx, folder) {
+		if err != nil {
+			return 0, err
+		}
+		return slices.Max(numbers), nil
+	}
+	return 0, nil
+}
+
+// logEnd is the end of a log. It is zero if that is empty.
+type logEnd struct {
+	// number is the highest of all entries and confirmations.
+	number uint64
+	// confirmed is the confirmation with that number, or zero if there is no intact one.
+	confirmed confirmation
+	// last is the last entry that is intact.
+	last *entry
+}
+
+func (e logEnd) isIntact() bool    { return e.last != nil && e.last.Number == e.number }
+func (e logEnd) isConfirmed() bool { return e.confirmed.ID != "" }
+
+// id is that of the entry with the highest number, or "" if it is not known.
+func (e logEnd) id() string {
+	if e.isIntact() {
+		return e.last.Changes.ID
+	}
+	return e.confirmed.ID
+}
+
+func (d Destination) findEnd(ctx context.Context) (end logEnd, err error) {
+	// The confirmations come first. Otherwise one could be seen without its entry, while a follower is writing.
+	lastConfirmed, err := d.lastNumberIn(ctx, confirmedFolder)
+	if err != nil {
+		return end, err
+	}
+	lastEntry, err := d.lastNumberIn(ctx, logFolder)
+	if err != nil {
+		return end, err
+	}
+	end.number = max(lastConfirmed, lastEntry)
+	if end.confirmed, err = d.readConfirmation(ctx, end.number); err != nil && !isFileError(err) {
+		return end, err
+	}
+	if end.last, err = d.lastReadable(ctx, end.confirmed.ID, end.number, end.number); end.last != nil || err != nil {
+		return end, err
+	}
+	end.last, err = d.lastReadableBefore(ctx, end.number)
 	return end, err
+}
+
+// lastReadableBefore does not try the numbers of the folders that have been removed.
+func (d Destination) lastReadableBefore(ctx context.Context, number uint64) (*entry, error) {
+	for numbers, err := range d.numbersDown(ctx, logFolder) {
+		if err != nil {
+			return nil, err
+		}
+		if e, err := d.lastReadable(ctx, "", min(slices.Max(numbers), max(number, 1)-1), numbers[0]); e != nil || err != nil {
+			return e, err
+		}
+	}
+	return nil, nil
+}
+
+// entryAtEnd returns the entry with the highest number, or what is wrong with it.
+func (d Destination) entryAtEnd(ctx context.Context, end logEnd) (*entry, error) {
+	if end.isIntact() {
+		return end.last, nil
+	}
+	for e, err := range d.ancestry(ctx, end.id(), end.number, end.number) {
+		return e, err
+	}
+	return nil, reword.As(d.Store.String()+" has no continuous backup: name the destination of 'kvnode backup --follow'", kv.ErrBadBackup)
 }
 
 // open finds the end of a log that has an intact entry. That proves the format and the key, so it needs no format file.
 func (d Destination) open(ctx context.Context) (logEnd, error) {
-	if err := d.checkFormat(ctx); err != nil && !isFileError(err) {
+	if _, err := d.checkFormat(ctx); err != nil && !isFileError(err) {
 		return logEnd{}, err
 	}
 	end, err := d.findEnd(ctx)
-	switch {
-	case err != nil, end.last != nil:
-		return end, err
-	case end.number != 0:
-		return end, &FileError{entryName(end.number), damaged}
+	if err == nil && end.last == nil {
+		end.last, err = d.entryAtEnd(ctx, end)
 	}
-	return end, reword.As(d.Store.String()+" has no continuous backup: name the destination of 'kvnode backup --follow'", kv.ErrBadBackup)
-}
-
-// generations returns the last intact entry of each generation up to an entry, newest first.
-func (d Destination) generations(ctx context.Context, last *entry) (all []*entry, err error) {
-	for e := last; e != nil; e, err = d.lastReadable(ctx, e.Generation.First-1, last.Oldest) {
-		all = append(all, &entry{Number: e.Number, Head: e.Head, Generation: e.Generation}) // without what is large
-	}
-	return all, err
-}
-
-// entryAt returns the intact entry with the latest time up to at. That need not be the last such entry: one that was
-// written while the clock was a year behind would then hide all before it.
-func (d Destination) entryAt(ctx context.Context, last *entry, at time.Time) (best *entry, _ error) {
-	all, err := d.generations(ctx, last)
-	for _, end := range all {
-		g := end.Generation
-		if mayHaveBetter := g.Earliest <= at.UnixMilli() && (best == nil || g.Latest > best.Head.Made); mayHaveBetter && err == nil {
-			best, err = d.bestEntryIn(ctx, end, at, best)
-		}
-	}
-	if best == nil && err == nil {
-		err = errors.New("the backup has no intact state of that time: its oldest state is of " + FormatTime(time.UnixMilli(all[len(all)-1].Generation.Began)))
-	}
-	return best, err
-}
-
-func (d Destination) bestEntryIn(ctx context.Context, end *entry, at time.Time, best *entry) (*entry, error) {
-	for e, err := range d.entriesDown(ctx, end.Number, end.Generation.First) {
-		switch {
-		case isFileError(err):
-			// The caller prints the time of the state that it gets instead.
-		case err != nil:
-			return nil, err
-		case best != nil && e.Generation.Latest <= best.Head.Made:
-			return best, nil
-		case e.Head.Made <= at.UnixMilli() && (best == nil || e.Head.Made > best.Head.Made):
-			best = e
-		}
-	}
-	return best, nil
-}
-
-// FormatTime returns the time of a state so that it selects that state.
-func FormatTime(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }
-
-// Listing describes a destination.
-type Listing struct {
-	Cluster string `json:"cluster"`
-	// Periods has one element for each full backup, oldest first.
-	Periods []Period `json:"periods"`
-	// OnlyInFull names the tables that are restored as of the beginning of a period.
-	OnlyInFull []string `json:"only_in_full"`
-}
-
-// Period is the states that depend on one full backup.
-type Period struct {
-	From      time.Time `json:"from"`
-	To        time.Time `json:"to"`
-	NumStates uint64    `json:"states"`
-	Bytes     int64     `json:"bytes"`
-}
-
-// List reads one entry of each generation.
-func (d Destination) List(ctx context.Context) (Listing, error) {
-	end, err := d.open(ctx)
-	if err != nil {
-		return Listing{}, err
-	}
-	all, err := d.generations(ctx, end.last)
-	out := Listing{Cluster: end.last.Head.Cluster, OnlyInFull: append([]string{}, end.last.Summary.OnlyInFull...)}
-	for _, e := range slices.Backward(all) {
-		g := e.Generation
-		out.Periods = append(out.Periods, Period{From: time.UnixMilli(g.Began).UTC(), To: e.Head.Time(), NumStates: e.Number - g.First + 1, Bytes: g.Bytes})
-	}
-	return out, err
+	return end, err
 }

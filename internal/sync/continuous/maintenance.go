@@ -29,14 +29,12 @@ const (
 type maintenance struct {
 	follower *Follower
 
-	// done is nil unless a task runs. It gets a function that records the task's result.
-	done   chan func() error
-	cancel context.CancelFunc
-	// failure is the error of the latest task, until another has succeeded. fullFailure is the same for full backups.
-	failure, fullFailure error
+	task task
+	// fullFailure is the error of the latest full backup, until another has succeeded.
+	fullFailure error
 
-	// isFullWanted is the operator's wish for a full backup. hasGap says that the latest generation lacks a file.
-	isFullWanted, hasGap bool
+	// isFullWanted is the operator's wish for a full backup.
+	isFullWanted bool
 	// full is a full backup that no entry names yet.
 	full *fullBackup
 	// oldest is the oldest generation to keep. The files of those before sweptUntil have been removed.
@@ -44,7 +42,7 @@ type maintenance struct {
 	sweptUntil uint64
 	numDoubts  int
 
-	nextFull, nextSweep, nextCheck, nextPrune time.Time
+	nextFull, nextSweep, nextPrune time.Time
 	// clusterTime is that of the latest increment, and seenAt this process's time then.
 	clusterTime, seenAt time.Time
 }
@@ -65,31 +63,10 @@ func (m *maintenance) noteEntry(e *entry) {
 	}
 }
 
-// collect takes the result of a task that has ended.
-func (m *maintenance) collect() {
-	select {
-	case record := <-m.done:
-		m.cancel()
-		m.done = nil
-		m.failure = record()
-	default:
-	}
-}
-
 // stop ends the task, and forgets all results, which may not apply to what the log has become.
 func (m *maintenance) stop() {
-	if m.done != nil {
-		m.cancel()
-		<-m.done
-	}
+	m.task.stop()
 	*m = maintenance{follower: m.follower, isFullWanted: m.isFullWanted}
-}
-
-func (m *maintenance) start(ctx context.Context, task func(context.Context) (record func() error)) {
-	ctx, m.cancel = context.WithCancel(ctx)
-	done := make(chan func() error, 1)
-	m.done = done
-	go func() { done <- task(ctx) }()
 }
 
 // startIfDue must be called between rounds. isCurrent says that the last one has succeeded.
@@ -99,9 +76,9 @@ func (m *maintenance) startIfDue(ctx context.Context, clusterTime time.Time, isC
 		m.nextPrune = now.Add(pause)
 	}
 	m.clusterTime, m.seenAt = clusterTime, now
-	m.checkIfDue(ctx)
 	switch {
-	case m.done != nil:
+	case m.task.isRunning():
+		// It is the only one at a time.
 	case m.oldest.After > m.sweptUntil && !now.Before(m.nextSweep):
 		m.startSweep(ctx)
 	case isCurrent && m.isFullDue() && !now.Before(m.nextFull):
@@ -109,19 +86,6 @@ func (m *maintenance) startIfDue(ctx context.Context, clusterTime time.Time, isC
 	case !now.Before(m.nextPrune):
 		m.nextPrune = now.Add(pause)
 		m.startChoosingOldest(ctx)
-	}
-}
-
-// checkIfDue asks for a full backup if somebody has removed a file of the latest generation. It takes a few requests.
-func (m *maintenance) checkIfDue(ctx context.Context) {
-	f := m.follower
-	if time.Now().Before(m.nextCheck) {
-		return
-	}
-	m.nextCheck = m.retryTime()
-	if err := f.cfg.Destination.checkPresent(ctx, f.end.last); isFileError(err) { // a round reports any other failure
-		f.cfg.Log.Warn("the latest state cannot be restored, so a full backup follows", "error", err)
-		m.hasGap = true
 	}
 }
 
@@ -133,7 +97,7 @@ func (m *maintenance) isFullDue() bool {
 	last := m.follower.end.last
 	mayHaveChanged := last.LastChange > last.Generation.After || len(last.Summary.OnlyInFull) > 0
 	isOld := m.clusterTime.Sub(time.UnixMilli(last.Generation.Began)).Abs() >= m.follower.cfg.FullEvery
-	return m.isFullWanted || m.hasGap || mayHaveChanged && isOld
+	return m.isFullWanted || m.follower.checker.wantsFull() || mayHaveChanged && isOld
 }
 
 // overdue returns for how long a full backup has been due, if it keeps failing.
@@ -152,7 +116,7 @@ func (m *maintenance) startFull(ctx context.Context) {
 	f := m.follower
 	after, position := f.end.number, f.position
 	u := &upload{follower: f, isBeside: true, skipsLost: errors.Is(m.fullFailure, kv.ErrContentLost)}
-	m.start(ctx, func(ctx context.Context) func() error {
+	m.task.start(ctx, func(ctx context.Context) func() error {
 		stored, err := f.storeFull(ctx, u, after, position)
 		return func() error {
 			if err != nil {
@@ -186,7 +150,7 @@ func (f *Follower) storeFull(ctx context.Context, u *upload, after uint64, posit
 func (m *maintenance) startChoosingOldest(ctx context.Context) {
 	cfg, last, now := m.follower.cfg, *m.follower.end.last, m.clusterTime
 	last.Oldest = max(last.Oldest, m.oldest.First)
-	m.start(ctx, func(ctx context.Context) func() error {
+	m.task.start(ctx, func(ctx context.Context) func() error {
 		all, err := cfg.Destination.generations(ctx, &last)
 		return func() error {
 			if err != nil {
@@ -216,7 +180,7 @@ func (m *maintenance) chooseOldest(all []*entry, now time.Time) {
 func (m *maintenance) startSweep(ctx context.Context) {
 	f, oldest := m.follower, m.oldest
 	f.used.begin()
-	m.start(ctx, func(ctx context.Context) func() error {
+	m.task.start(ctx, func(ctx context.Context) func() error {
 		defer f.used.end()
 		err := f.cfg.Destination.sweep(ctx, oldest, &f.used)
 		return func() error {

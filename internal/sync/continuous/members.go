@@ -33,6 +33,7 @@ func (s *State) chooseMembers(ctx context.Context, into Cluster, cluster *answer
 			s.KeptMembers = append(s.KeptMembers, name)
 			continue
 		}
+		s.restoredMembers = append(s.restoredMembers, name)
 		s.ReplacesMembers = s.ReplacesMembers || hasRows
 		if !s.selection.At.IsZero() {
 			s.LatestMembers = append(s.LatestMembers, name)
@@ -43,18 +44,28 @@ func (s *State) chooseMembers(ctx context.Context, into Cluster, cluster *answer
 
 func (s *State) readLatestMembers(ctx context.Context, chosen *entry, end logEnd) error {
 	for _, name := range s.LatestMembers {
-		for e, err := range s.from.entriesDown(ctx, end.number, chosen.Number) {
+		for e, err := range s.from.ancestry(ctx, end.id(), end.number, chosen.Number) {
 			if err == nil && !e.hasTable(name) {
 				continue // it has been dropped
 			}
 			if err == nil {
 				s.head.HasIndexesOrBags = s.head.HasIndexesOrBags || e.Head.HasIndexesOrBags
-				err = (&merger{state: s, wants: func(table string) bool { return table == name }}).read(ctx, e)
+				err = s.readTables(ctx, &merger{state: s, wants: func(table string) bool { return table == name }}, e, end)
 			}
 			if err != nil {
 				return fmt.Errorf("%w: %w", ErrLatestMembers, err)
 			}
 			break
+		}
+	}
+	return nil
+}
+
+// checkMembers refuses a state whose skipped files may have removed a member.
+func (s *State) checkMembers() error {
+	for _, gap := range s.Gaps {
+		if slices.ContainsFunc(gap.Tables, func(name string) bool { return slices.Contains(s.restoredMembers, name) }) {
+			return fmt.Errorf("%w: %w", ErrLatestMembers, &gap.Files[0])
 		}
 	}
 	return nil

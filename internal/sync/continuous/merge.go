@@ -2,11 +2,9 @@ package continuous
 
 import (
 	"context"
-	"fmt"
 	"strings"
 
 	"github.com/kvnode/kvnode/internal/model/increment"
-	"github.com/kvnode/kvnode/kv"
 )
 
 // merger adds some tables to a State. It reads the increments backwards, so the first occurrence of a key counts.
@@ -15,43 +13,17 @@ type merger struct {
 	wants        func(table string) bool
 	needsPlugins bool
 
-	// isNewest is set during the first increment, which says which tables exist.
-	isNewest bool
+	// newest says which tables exist.
+	newest *entry
 	// current gets the records that follow about, unless it is nil.
 	current *table
 	about   *increment.Table
 	plugins sections
 }
 
-func (m *merger) read(ctx context.Context, at *entry) error {
-	g, expected := at.Generation, at.Changes.ID
-	for e, err := range m.state.from.entriesDown(ctx, at.Number, g.After+1) {
-		if err != nil {
-			return err
-		}
-		if e.Changes.ID != expected { // two followers have raced at a service without conditional writes
-			return &FileError{entryName(e.Number), damaged}
-		}
-		expected, m.isNewest = e.Previous, e.Number == at.Number
-		if err := m.readStream(ctx, &e.Changes); err != nil {
-			return err
-		}
-	}
-	if g.Full != nil {
-		m.isNewest = false
-		if err := m.readStream(ctx, g.Full); err != nil {
-			return err
-		}
-	}
-	for name, t := range m.state.tables {
-		if t.seen != nil {
-			return fmt.Errorf("%w: it has only the changes of table %s", kv.ErrBadBackup, name)
-		}
-	}
-	return nil
-}
-
+// readStream keeps the records before a bad file, which are as valid as those of a whole stream.
 func (m *merger) readStream(ctx context.Context, from *stream) error {
+	m.current, m.plugins = nil, nil
 	for r, err := range m.state.from.records(ctx, from) {
 		switch {
 		case err != nil:
@@ -85,7 +57,7 @@ func (m *merger) beginTable(about *increment.Table) {
 	if !m.wants(name) {
 		return
 	}
-	if m.isNewest {
+	if m.state.tables[name] == nil && m.newest.Summary.Position.Tables[name].ID == about.ID {
 		m.state.tables[name] = &table{Table: *about, seen: map[string]bool{}}
 	}
 	if t := m.state.tables[name]; t != nil && t.ID == about.ID {
@@ -114,7 +86,7 @@ func (m *merger) add(r increment.Record) error {
 	case r.Erasures != nil:
 		m.state.erasures.add(r.Erasures)
 	case r.Entry != nil && strings.HasPrefix(string(r.Entry.Key), prefix) && !t.seen[string(r.Entry.Key)]:
-		if !m.about.IsWhole {
+		if mayReadOlder := !m.about.IsWhole || m.state.selection.SkipsDamaged; mayReadOlder {
 			t.seen[string(r.Entry.Key)] = true
 		}
 		return m.state.keep(&t.entries, r)

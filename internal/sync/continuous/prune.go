@@ -30,7 +30,7 @@ func timeSinceOldestEnded(all []*entry, now time.Time) time.Duration {
 
 // sweep removes the files that no generation from oldest on needs. It can be repeated after a failure.
 func (d Destination) sweep(ctx context.Context, oldest generation, used *usedChunks) error {
-	for _, folder := range []string{logFolder, dataFolder, erasuresFolder, usesFolder} {
+	for _, folder := range []string{logFolder, confirmedFolder, dataFolder, erasuresFolder, usesFolder} {
 		err := d.walkAtOnce(ctx, folder, func(ctx context.Context, file objects.Info) error {
 			if number, ok := numberIn(file.Name); !ok || number > oldest.After {
 				return nil
@@ -41,21 +41,37 @@ func (d Destination) sweep(ctx context.Context, oldest generation, used *usedChu
 			return err
 		}
 	}
-	folders, err := d.numbersIn(ctx, logFolder)
-	for _, n := range folders {
-		if n < oldest.After/entriesPerFolder {
-			err = cmp.Or(err, d.Store.Remove(ctx, entryFolder(n*entriesPerFolder)))
-		}
-	}
-	if err != nil {
+	if err := cmp.Or(d.removeSubfolders(ctx, logFolder, oldest), d.removeSubfolders(ctx, confirmedFolder, oldest)); err != nil {
 		return err
 	}
 	return d.sweepChunks(ctx, oldest, used)
 }
 
+func (d Destination) removeSubfolders(ctx context.Context, folder string, oldest generation) error {
+	thousands, err := d.numbersIn(ctx, folder)
+	for _, n := range thousands {
+		if n < oldest.After/entriesPerFolder {
+			err = cmp.Or(err, d.Store.Remove(ctx, subfolder(folder, n*entriesPerFolder)))
+		}
+	}
+	return err
+}
+
+// earliestFile returns the first of the entries with a number to have been stored. If they are lost, it returns a file
+// with the zero time, and no chunk is older than that.
+func (d Destination) earliestFile(ctx context.Context, number uint64) (first objects.Info, _ error) {
+	err := each(d.Store.Walk(ctx, numberedName(logFolder, number)), func(file objects.Info) error {
+		if first.Name == "" || file.Modified.Before(first.Modified) {
+			first = file
+		}
+		return nil
+	})
+	return first, err
+}
+
 // sweepChunks spares the files that are newer than the oldest state, since another follower may be about to use them.
 func (d Destination) sweepChunks(ctx context.Context, oldest generation, used *usedChunks) error {
-	first, err := d.Store.Stat(ctx, entryName(oldest.First))
+	first, err := d.earliestFile(ctx, oldest.First)
 	if err != nil {
 		return err
 	}
@@ -70,14 +86,14 @@ func (d Destination) sweepChunks(ctx context.Context, oldest generation, used *u
 	if err != nil {
 		return err
 	}
-	err = d.walk(ctx, chunksFolder, func(file objects.Info) error {
+	err = each(d.Store.Walk(ctx, chunksFolder), func(file objects.Info) error {
 		id, isOurs := ref.ParseHash(path.Base(file.Name))
 		if !isOurs || file.Modified.After(first.Modified) {
 			return nil
 		}
 		return used.unlessUsed(id, func() error { return d.Store.Remove(ctx, file.Name) })
 	})
-	return cmp.Or(err, d.walk(ctx, objects.TempFolder, func(file objects.Info) error {
+	return cmp.Or(err, each(d.Store.Walk(ctx, objects.TempFolder), func(file objects.Info) error {
 		if !file.Modified.Before(first.Modified) {
 			return nil
 		}
@@ -85,11 +101,11 @@ func (d Destination) sweepChunks(ctx context.Context, oldest generation, used *u
 	}))
 }
 
-// walkAtOnce is walk with several visits at a time.
+// walkAtOnce visits the files in a folder and below it, several at a time.
 func (d Destination) walkAtOnce(ctx context.Context, folder string, visit func(context.Context, objects.Info) error) error {
 	visits, ctx := errgroup.WithContext(ctx)
 	visits.SetLimit(numTransfers)
-	err := d.walk(ctx, folder, func(file objects.Info) error {
+	err := each(d.Store.Walk(ctx, folder), func(file objects.Info) error {
 		visits.Go(func() error { return visit(ctx, file) })
 		return ctx.Err()
 	})

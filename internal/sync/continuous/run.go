@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,7 +18,7 @@ const (
 	reportInterval = 10 * time.Second
 	// repeatedWarning is the time after which a lasting failure is logged again.
 	repeatedWarning = time.Minute
-	// unknownLag is assumed for a destination that has never been read. The cluster counts that as behind.
+	// unknownLag is assumed for a destination that has never been read, or is damaged. The cluster counts that as behind.
 	unknownLag = 2 * time.Minute
 )
 
@@ -29,7 +31,8 @@ type Reporter interface {
 type status struct {
 	// current is when the destination was last known to have everything.
 	current time.Time
-	problem error
+	// advice is about something that does not endanger the backup.
+	problem, advice error
 }
 
 // Run makes a round in every interval until ctx is done, and then a last one. It returns early only if isFatal is true of
@@ -49,6 +52,8 @@ func (f *Follower) Run(ctx context.Context, to Reporter, isFatal func(error) boo
 		if isFirst && err != nil && isFatal(err) {
 			return err
 		}
+		// A follower that has just started, or taken over, should not call a damaged backup current.
+		f.checker.task.await(min(f.cfg.Interval-time.Since(began), reportInterval))
 		if ctx.Err() == nil {
 			r.note(began, err)
 		}
@@ -81,8 +86,15 @@ type runner struct {
 
 func (r *runner) note(began time.Time, err error) {
 	f, previous := r.follower, r.status.Load()
-	next := &status{current: began.Add(-f.maintenance.overdue()), problem: cmp.Or(err, f.maintenance.fullFailure, f.maintenance.failure)}
-	if err != nil {
+	next := &status{current: began.Add(-f.maintenance.overdue()), advice: f.checker.advice()}
+	next.problem = cmp.Or(err, f.checker.problem(), f.maintenance.fullFailure, f.maintenance.task.failure)
+	switch {
+	case f.checker.damage != nil:
+		if cause := cmp.Or(err, f.maintenance.fullFailure); cause != nil && !errors.Is(cause, ErrStandby) {
+			next.problem = fmt.Errorf("%w, but has failed: %w", f.checker.damage, cause)
+		}
+		next.current = slices.MinFunc([]time.Time{r.lastCurrent(), began.Add(-unknownLag)}, time.Time.Compare)
+	case err != nil:
 		next.current = r.lastCurrent()
 	}
 	r.status.Store(next)
@@ -136,8 +148,8 @@ func (r *runner) send(ctx context.Context, s *status) error {
 	ctx, cancel := context.WithTimeout(ctx, reportInterval)
 	defer cancel()
 	report := kv.BackupReport{Destination: r.follower.cfg.Destination.Store.String(), Behind: time.Since(s.current)}
-	if s.problem != nil {
-		report.Problem = s.problem.Error()
+	if problem := cmp.Or(s.problem, s.advice); problem != nil {
+		report.Problem = problem.Error()
 	}
 	if r.to.ReportBackup(ctx, report) == nil {
 		return nil

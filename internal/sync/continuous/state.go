@@ -21,7 +21,7 @@ type Selection struct {
 	Prefix string
 	// HasOldMembers takes the members of spaces as they were at that time, including those who were removed since.
 	HasOldMembers bool
-	// SkipsDamaged leaves out the keys that have a missing or damaged chunk.
+	// SkipsDamaged reads all but the files that are missing, damaged or archived. State.Gaps and State.Skipped say what that costs.
 	SkipsDamaged bool
 }
 
@@ -46,6 +46,8 @@ type State struct {
 	Emptied map[string]int64
 	// IsForNewCluster says that the destination is not the backup of the cluster that gets the state.
 	IsForNewCluster bool
+	// Gaps has the changes that it lacks because of Selection.SkipsDamaged, newest first.
+	Gaps []Gap
 	// NumErased counts the erased keys that have been left out so far, and Skipped names the damaged ones.
 	NumErased int
 	Skipped   []string
@@ -56,7 +58,11 @@ type State struct {
 	plugins   sections
 	tables    map[string]*table
 	erasures  erasures
-	spool     spool
+	// restoredMembers names its tables of members that must be up to date.
+	restoredMembers []string
+	// marksAfter is the entry after which the marks are read from their own files.
+	marksAfter *entry
+	spool      spool
 }
 
 // table is one table of a State.
@@ -103,6 +109,7 @@ func (s *State) read(ctx context.Context, into Cluster) error {
 		return err
 	}
 	s.describe(chosen, end.last)
+	s.marksAfter = chosen
 	cluster, err := s.erasures.refresh(ctx)
 	if err != nil {
 		return err
@@ -116,21 +123,21 @@ func (s *State) read(ctx context.Context, into Cluster) error {
 	}
 	others := slices.Concat(s.KeptMembers, s.LatestMembers)
 	m := merger{state: s, needsPlugins: true, wants: func(name string) bool { return s.selection.wants(name) && !slices.Contains(others, name) }}
-	if err := m.read(ctx, chosen); err != nil {
+	if err := s.readTables(ctx, &m, chosen, end); err != nil {
 		return err
 	}
 	if err := s.readLatestMembers(ctx, chosen, end); err != nil {
 		return err
 	}
-	if err := s.erasures.readEarlier(ctx, s.from, chosen); err != nil {
+	if err := s.erasures.readFiles(ctx, s.from, s.marksAfter, end); err != nil {
 		return err
 	}
-	return s.erasures.readLater(ctx, s.from, chosen, end.last)
+	return s.checkMembers()
 }
 
 func (s *State) choose(ctx context.Context, end logEnd) (chosen *entry, err error) {
 	if s.selection.At.IsZero() {
-		chosen, err = s.from.readEntry(ctx, end.number)
+		chosen, err = s.readEnd(ctx, end)
 	} else {
 		chosen, err = s.from.entryAt(ctx, end.last, s.selection.At)
 	}
@@ -154,8 +161,6 @@ type NoTableError struct {
 func (e *NoTableError) Error() string {
 	return fmt.Sprintf("the cluster had no table %.128q at %s: if it was dropped, pass an earlier time with --at", e.table, FormatTime(e.at))
 }
-
-func (e *entry) hasTable(name string) bool { return e.Summary.Position.Tables[name].ID != "" }
 
 func (s *State) describe(chosen, last *entry) {
 	s.Time, s.FullTime = chosen.Head.Time(), time.UnixMilli(chosen.Generation.Began)

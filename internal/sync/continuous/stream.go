@@ -20,6 +20,8 @@ type stream struct {
 	NumData     int `cbor:"3,keyasint,omitempty"`
 	NumUses     int `cbor:"4,keyasint,omitempty"`
 	NumErasures int `cbor:"5,keyasint,omitempty"`
+	// HasLinkedMarks says that all its marks are in those files, as a marksFile each. It is false in format 1.
+	HasLinkedMarks bool `cbor:"7,keyasint,omitempty"`
 	// Bytes includes the chunks that were uploaded for it.
 	Bytes int64 `cbor:"6,keyasint"`
 }

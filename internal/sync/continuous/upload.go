@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"strings"
 	"sync/atomic"
 
@@ -70,8 +71,10 @@ type upload struct {
 	follower *Follower
 	to       Destination
 	answer   *answer
-	// isBeside is set for a full backup beside the increments, which have its marks too.
+	// isBeside is set for a full backup beside the increments.
 	isBeside bool
+	// lastMarks names the file of marks to which the next one links.
+	lastMarks string
 	// skipsLost keeps one value that the cluster has lost from stopping the backup of all others. It is set only for a
 	// second attempt, because the value may merely have been replaced since the answer.
 	skipsLost bool
@@ -87,6 +90,7 @@ func (u *upload) run(ctx context.Context, number uint64) (stream, error) {
 	const idLength = 16
 	u.to = u.follower.cfg.Destination
 	u.out.ID = fmt.Sprintf("%09d-%s", number, strings.ToLower(rand.Text()[:idLength]))
+	u.out.HasLinkedMarks = true
 	err := u.storeChunksAndMarks(ctx)
 	if err == nil {
 		err = u.storeData(ctx)
@@ -109,7 +113,7 @@ func (d Destination) discard(ctx context.Context, s *stream) {
 
 func (u *upload) addFile(ctx context.Context, folder string, count *int, data []byte) error {
 	*count++
-	return u.to.ensure(ctx, u.out.file(folder, *count-1), data)
+	return u.to.write(ctx, u.out.file(folder, *count-1), data)
 }
 
 func (u *upload) storeData(ctx context.Context) (err error) {
@@ -134,8 +138,8 @@ func (u *upload) storeChunksAndMarks(ctx context.Context) error {
 		switch {
 		case r.Table != nil:
 			u.table = r.Table.Definition.Name
-		case r.Erasures != nil && !u.isBeside:
-			return u.addFile(ctx, erasuresFolder, &u.out.NumErasures, increment.Encode(r.Erasures))
+		case r.Erasures != nil:
+			return u.storeMarks(ctx, r.Erasures)
 		}
 		return u.startChunks(running, transfers, r)
 	})
@@ -145,13 +149,19 @@ func (u *upload) storeChunksAndMarks(ctx context.Context) error {
 	return u.listChunks(ctx, 1)
 }
 
+func (u *upload) storeMarks(ctx context.Context, marks *archive.Erasures) error {
+	file := marksFile{Erasures: *marks, IsLinked: true, Previous: u.lastMarks}
+	u.lastMarks = u.out.file(erasuresFolder, u.out.NumErasures)
+	return u.addFile(ctx, erasuresFolder, &u.out.NumErasures, increment.Encode(file))
+}
+
 func (u *upload) startChunks(ctx context.Context, transfers *errgroup.Group, r increment.Record) error {
 	for c := range r.Chunks() {
 		id, table := u.to.Key.chunkID(c.Hash), u.table
 		u.follower.used.add(id)
 		u.unlisted = append(u.unlisted, id)
 		transfers.Go(func() error {
-			_, err, _ := u.follower.chunkUploads.Do(id.String(), func() (any, error) { return nil, u.storeChunk(ctx, c, chunkName(id)) })
+			_, err, _ := u.follower.chunkUploads.Do(id.String(), func() (any, error) { return nil, u.storeChunk(ctx, c, id) })
 			switch {
 			case u.skipsLost && errors.Is(err, kv.ErrContentLost):
 				u.follower.cfg.Log.Warn("the cluster has lost a value that the backup lacks: put or delete its key", "table", table, "key", string(r.Entry.Key))
@@ -177,8 +187,21 @@ func (u *upload) listChunks(ctx context.Context, atLeast int) error {
 	return u.addFile(ctx, usesFolder, &u.out.NumUses, list)
 }
 
-func (u *upload) storeChunk(ctx context.Context, c ref.Chunk, name string) error {
-	if exists, err := u.to.exists(ctx, name); exists || err != nil {
+// hasChunk reports whether the destination has a chunk that can be used, as far as that is known without reading it.
+func (u *upload) hasChunk(ctx context.Context, c ref.Chunk, id ref.Hash) (bool, error) {
+	file, err := u.to.Store.Stat(ctx, chunkName(id))
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return false, nil
+	case err != nil:
+		return false, err
+	}
+	isWhole := file.Size == u.to.Key.storedSize(int64(c.Size))
+	return isWhole && !file.IsArchived && !u.follower.badChunks.has(id), nil
+}
+
+func (u *upload) storeChunk(ctx context.Context, c ref.Chunk, id ref.Hash) error {
+	if isStored, err := u.hasChunk(ctx, c, id); isStored || err != nil {
 		return err
 	}
 	var data bytes.Buffer
@@ -192,5 +215,9 @@ func (u *upload) storeChunk(ctx context.Context, c ref.Chunk, name string) error
 		return errors.New("the node has sent a damaged chunk")
 	}
 	u.chunkBytes.Add(int64(data.Len()))
-	return u.to.ensure(ctx, name, data.Bytes())
+	if err := u.to.write(ctx, chunkName(id), data.Bytes()); err != nil {
+		return err
+	}
+	u.follower.badChunks.remove(id)
+	return nil
 }

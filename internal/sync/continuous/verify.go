@@ -1,7 +1,6 @@
 package continuous
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -43,36 +42,6 @@ func (d Destination) Verify(ctx context.Context) (Verified, error) {
 	}
 }
 
-// checkPresent looks for the entries that a state needs, and for its full backup. Unlike Verify, it is cheap.
-func (d Destination) checkPresent(ctx context.Context, e *entry) error {
-	for next := e.Generation.After + 1; next <= e.Number; {
-		listed, err := d.numbersIn(ctx, entryFolder(next))
-		if err != nil {
-			return err
-		}
-		for folder := entryFolder(next); next <= e.Number && entryFolder(next) == folder; next++ {
-			if _, found := slices.BinarySearch(listed, next); !found {
-				return &FileError{entryName(next), missing}
-			}
-		}
-	}
-	first, err := d.readEntry(ctx, e.Generation.First)
-	if err != nil {
-		return err
-	}
-	return d.checkParts(ctx, cmp.Or(first.Generation.Full, &first.Changes))
-}
-
-// checkParts looks only for the first and the last part of a stream, which may have thousands.
-func (d Destination) checkParts(ctx context.Context, s *stream) error {
-	for _, part := range []int{0, s.NumData - 1}[:min(s.NumData, 2)] {
-		if exists, err := d.exists(ctx, s.file(dataFolder, part)); !exists {
-			return cmp.Or[error](err, &FileError{s.file(dataFolder, part), missing})
-		}
-	}
-	return nil
-}
-
 // verifier reads the log backwards.
 type verifier struct {
 	from Destination
@@ -93,17 +62,15 @@ func (v *verifier) run(ctx context.Context, end logEnd) error {
 	if err != nil {
 		return err
 	}
-	v.count(v.from.checkFormat(ctx))
-	number, expected := end.number, ""
-	for e, err := range v.from.entriesDown(ctx, number, min(all[len(all)-1].Generation.After+1, end.last.Oldest)) {
-		if err == nil && expected != "" && e.Changes.ID != expected {
-			err = &FileError{entryName(number), damaged}
-		}
-		expected = ""
+	_, err = v.from.checkFormat(ctx)
+	v.count(err)
+	// A confirmation is missing if its follower has crashed, but one that is there must be intact.
+	if _, err := v.from.readConfirmation(ctx, end.number); problemOf(err) != missing {
+		v.count(err)
+	}
+	number := end.number
+	for e, err := range v.from.ancestry(ctx, end.id(), number, min(all[len(all)-1].Generation.After+1, end.last.Oldest)) {
 		isIntact := v.count(err) && v.checkStream(ctx, &e.Changes)
-		if err == nil {
-			expected = e.Previous
-		}
 		isRestorable := err == nil && number >= end.last.Oldest && v.checkFull(ctx, e.Generation.Full)
 		v.updateCandidate(e, number, isIntact, isRestorable)
 		if v.failure != nil {

@@ -13,6 +13,7 @@ import (
 	"iter"
 	"log/slog"
 	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -45,8 +46,9 @@ type world struct {
 	node  *node
 	store *store
 	cfg   continuous.Config
-	// restored is the head of the last restore.
+	// restored is the head of the last restore, and gaps is what that has lacked.
 	restored *archive.Head
+	gaps     []continuous.Gap
 }
 
 func inBubble(t *testing.T, play func(*world)) {
@@ -91,10 +93,15 @@ func (w *world) periods() []continuous.Period {
 }
 
 func (w *world) restore(at time.Time) (map[string]string, error) {
-	state, err := w.cfg.Destination.Read(w.t.Context(), continuous.Selection{At: at}, w.node)
+	return w.restoreSelection(continuous.Selection{At: at})
+}
+
+func (w *world) restoreSelection(selection continuous.Selection) (map[string]string, error) {
+	state, err := w.cfg.Destination.Read(w.t.Context(), selection, w.node)
 	if err != nil {
 		return nil, err
 	}
+	w.gaps = state.Gaps
 	defer state.Close()
 	var backup bytes.Buffer
 	if err := state.WriteArchive(w.t.Context(), &backup); err != nil {
@@ -120,6 +127,8 @@ type node struct {
 	lineage archive.Lineage
 	isEmpty bool
 	skew    atomic.Int64
+	// refusesFull fails the full backups that are taken beside the increments.
+	refusesFull atomic.Bool
 
 	mu      sync.Mutex
 	values  map[string]string
@@ -138,7 +147,11 @@ func (n *node) set(key, value string) {
 	}
 }
 
-func (n *node) snapshot() map[string]string { return maps.Clone(n.values) }
+func (n *node) snapshot() map[string]string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return maps.Clone(n.values)
+}
 
 func (*node) Tables(context.Context) ([]kv.TableInfo, error) { return nil, nil }
 
@@ -151,6 +164,9 @@ func (n *node) BackupIncrement(_ context.Context, to io.Writer, r increment.Requ
 		}
 		_, err := io.WriteString(to, n.chunks[r.Chunk.Hash])
 		return err
+	}
+	if r.Operation == increment.Full && n.refusesFull.Load() {
+		return kv.ErrOverloaded
 	}
 	w := increment.NewWriter(to, r)
 	w.Summary.Position.StrongVersion = uint64(len(n.changed))
@@ -176,8 +192,13 @@ func (n *node) BackupIncrement(_ context.Context, to io.Writer, r increment.Requ
 }
 
 type file struct {
-	data     []byte
-	modified time.Time
+	data       []byte
+	modified   time.Time
+	isArchived bool
+}
+
+func (f file) info(name string) objects.Info {
+	return objects.Info{Name: name, Size: int64(len(f.data)), Modified: f.modified, IsArchived: f.isArchived}
 }
 
 type store struct {
@@ -187,6 +208,8 @@ type store struct {
 	mu      sync.Mutex
 	files   map[string]file
 	created []string
+	// bytesRead counts what Read has returned.
+	bytesRead int
 }
 
 // injectFaults makes them depend on the time, and not on the order of concurrent requests.
@@ -220,25 +243,29 @@ func (s *store) do(ctx context.Context, verb, name string, locked func() error) 
 
 func (*store) String() string { return "memory" }
 
-func (s *store) Create(ctx context.Context, name string, data []byte) error {
+func (s *store) Write(ctx context.Context, name string, data []byte) error {
 	err := s.do(ctx, "create", name, func() error {
 		s.created = append(s.created, name)
-		if _, exists := s.files[name]; exists {
-			return fs.ErrExist
-		}
-		s.files[name] = file{data, time.Now()}
+		s.files[name] = file{data: data, modified: time.Now()}
 		return nil
 	})
 	return s.do(ctx, "answer", name, func() error { return err })
 }
 
 func (s *store) Read(ctx context.Context, name string) (data []byte, err error) {
-	err = s.do(ctx, "read", name, func() error { data = s.files[name].data; return nil })
+	err = s.do(ctx, "read", name, func() error {
+		if s.files[name].isArchived {
+			return objects.ErrArchived
+		}
+		data = s.files[name].data
+		s.bytesRead += len(data)
+		return nil
+	})
 	return data, err
 }
 
 func (s *store) Stat(ctx context.Context, name string) (info objects.Info, err error) {
-	err = s.do(ctx, "stat", name, func() error { info.Modified = s.files[name].modified; return nil })
+	err = s.do(ctx, "stat", name, func() error { info = s.files[name].info(name); return nil })
 	return info, err
 }
 
@@ -247,12 +274,20 @@ func (s *store) Remove(ctx context.Context, name string) error {
 }
 
 func (s *store) List(ctx context.Context, folder string) iter.Seq2[objects.Info, error] {
+	return s.list(ctx, folder, func(rest string) string { return strings.SplitAfter(rest, "/")[0] })
+}
+
+func (s *store) Walk(ctx context.Context, prefix string) iter.Seq2[objects.Info, error] {
+	return s.list(ctx, prefix, func(rest string) string { return rest })
+}
+
+func (s *store) list(ctx context.Context, prefix string, shorten func(rest string) string) iter.Seq2[objects.Info, error] {
 	return func(yield func(objects.Info, error) bool) {
-		found := map[string]time.Time{}
-		err := s.do(ctx, "list", folder, func() error {
+		found := map[string]file{}
+		err := s.do(ctx, "list", prefix, func() error {
 			for name, f := range s.files {
-				if rest, isBelow := strings.CutPrefix(name, folder); isBelow {
-					found[folder+strings.SplitAfter(rest, "/")[0]] = f.modified
+				if rest, isBelow := strings.CutPrefix(name, prefix); isBelow {
+					found[prefix+shorten(rest)] = f
 				}
 			}
 			return nil
@@ -260,12 +295,43 @@ func (s *store) List(ctx context.Context, folder string) iter.Seq2[objects.Info,
 		if err != nil {
 			yield(objects.Info{}, err)
 		}
-		for name, modified := range found {
-			if !yield(objects.Info{Name: name, Modified: modified}, nil) {
+		for name, f := range found {
+			if !yield(f.info(name), nil) {
 				return
 			}
 		}
 	}
+}
+
+// names returns the sorted names of the files with a prefix.
+func (s *store) names(prefix string) []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(s.files)), func(name string) bool { return !strings.HasPrefix(name, prefix) })
+}
+
+// entry returns the name of the first entry with a number below 1,000.
+func (s *store) entry(number int) string { return s.names(fmt.Sprintf("log/000000/%09d", number))[0] }
+
+// The kinds of damage. A flipped bit changes neither the size nor the time of its file.
+const removal, truncation, flip, archiving = "removal", "truncation", "flip", "archiving"
+
+func (s *store) damage(name, kind string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f, exists := s.files[name]
+	switch {
+	case !exists, kind == removal:
+		delete(s.files, name)
+		return
+	case kind == truncation:
+		f.data, f.modified = f.data[:len(f.data)/2], time.Now()
+	case kind == flip && len(f.data) > 0:
+		f.data = append([]byte{f.data[0] ^ 1}, f.data[1:]...)
+	case kind == archiving:
+		f.isArchived = true
+	}
+	s.files[name] = f
 }
 
 func (s *store) numCreated(prefix string) (n int) {

@@ -8,7 +8,9 @@ import (
 	"io/fs"
 	"iter"
 	"os"
+	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/kvnode/kvnode/internal/base/durable"
@@ -26,10 +28,10 @@ func (f Folder) String() string { return string(f) }
 
 func (f Folder) path(name string) string { return filepath.Join(string(f), filepath.FromSlash(name)) }
 
-// Create implements Store.
-func (f Folder) Create(ctx context.Context, name string, data []byte) error {
-	path := f.path(name)
-	if err := cmp.Or(ctx.Err(), durable.MakeFolder(f.path(TempFolder)), durable.MakeFolder(filepath.Dir(path))); err != nil {
+// Write implements Store.
+func (f Folder) Write(ctx context.Context, name string, data []byte) error {
+	target := f.path(name)
+	if err := cmp.Or(ctx.Err(), durable.MakeFolder(f.path(TempFolder)), durable.MakeFolder(filepath.Dir(target))); err != nil {
 		return err
 	}
 	temp, err := os.CreateTemp(f.path(TempFolder), "")
@@ -41,21 +43,10 @@ func (f Folder) Create(ctx context.Context, name string, data []byte) error {
 	if err := cmp.Or(err, temp.Sync(), temp.Close()); err != nil {
 		return err
 	}
-	if err := publish(temp.Name(), path); err != nil {
+	if err := os.Rename(temp.Name(), target); err != nil {
 		return err
 	}
-	return durable.SyncFolder(filepath.Dir(path))
-}
-
-// publish gives a file a name that nothing has. That is atomic only with hard links, which exFAT and some shares lack.
-func publish(temp, path string) error {
-	if err := os.Link(temp, path); err == nil || errors.Is(err, fs.ErrExist) {
-		return err
-	}
-	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
-		return cmp.Or(err, fs.ErrExist)
-	}
-	return os.Rename(temp, path)
+	return durable.SyncFolder(filepath.Dir(target))
 }
 
 // Read implements Store.
@@ -77,37 +68,66 @@ func (f Folder) Stat(ctx context.Context, name string) (Info, error) {
 	if err := cmp.Or(ctx.Err(), err); err != nil {
 		return Info{}, err
 	}
-	return Info{Name: name, Modified: info.ModTime()}, nil
+	if info.IsDir() {
+		name += "/"
+	}
+	return Info{Name: name, Size: info.Size(), Modified: info.ModTime()}, nil
 }
 
 // List implements Store.
 func (f Folder) List(ctx context.Context, folder string) iter.Seq2[Info, error] {
+	return f.matches(ctx, folder)
+}
+
+// Walk implements Store.
+func (f Folder) Walk(ctx context.Context, prefix string) iter.Seq2[Info, error] {
+	return func(yield func(Info, error) bool) { f.walk(ctx, prefix, yield) }
+}
+
+func (f Folder) walk(ctx context.Context, prefix string, yield func(Info, error) bool) (wantsMore bool) {
+	for info, err := range f.matches(ctx, prefix) {
+		if strings.HasSuffix(info.Name, "/") {
+			wantsMore = f.walk(ctx, info.Name, yield)
+		} else {
+			wantsMore = yield(info, err)
+		}
+		if !wantsMore {
+			return false
+		}
+	}
+	return true
+}
+
+// matches yields the files and folders that begin with a prefix, and are directly in the folder that it names.
+func (f Folder) matches(ctx context.Context, prefix string) iter.Seq2[Info, error] {
 	return func(yield func(Info, error) bool) {
-		err := f.list(ctx, folder, func(info Info) bool { return yield(info, nil) })
+		err := f.list(ctx, prefix, func(info Info) bool { return yield(info, nil) })
 		if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, fs.ErrNotExist) {
 			yield(Info{}, err)
 		}
 	}
 }
 
-func (f Folder) list(ctx context.Context, folder string, yield func(Info) bool) error {
+func (f Folder) list(ctx context.Context, prefix string, yield func(Info) bool) error {
 	const pageSize = 1000
+	folder, beginning := path.Split(prefix)
 	dir, err := os.Open(f.path(folder))
 	if err != nil {
 		return err
 	}
 	defer func() { _ = dir.Close() }()
 	for {
-		page, err := dir.Readdir(pageSize)
+		page, err := dir.Readdirnames(pageSize)
 		if err := cmp.Or(ctx.Err(), err); err != nil {
 			return err
 		}
-		for _, file := range page {
-			info := Info{Name: folder + file.Name(), Modified: file.ModTime()}
-			if file.IsDir() {
-				info.Name += "/"
-			}
-			if !yield(info) {
+		for _, name := range slices.DeleteFunc(page, func(name string) bool { return !strings.HasPrefix(name, beginning) }) {
+			switch info, err := f.Stat(ctx, folder+name); {
+			case errors.Is(err, fs.ErrNotExist):
+				// It has just been removed.
+			case err != nil:
+				return err
+			case !yield(info):
 				return nil
 			}
 		}

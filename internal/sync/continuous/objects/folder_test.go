@@ -1,12 +1,13 @@
 package objects_test
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"strconv"
 	"sync"
 	"testing"
@@ -25,22 +26,33 @@ func names(t *testing.T, f objects.Folder, folder string) (all []string) {
 	return all
 }
 
-func TestOneOfSeveralWritersCreatesAFile(t *testing.T) {
+func TestAFileIsReplacedWhole(t *testing.T) {
 	f := objects.Folder(filepath.Join(t.TempDir(), "new"))
 	results := make([]error, 4)
 	var writers sync.WaitGroup
 	for i := range results {
-		writers.Go(func() { results[i] = f.Create(t.Context(), "log/0/1", []byte{byte(i)}) })
+		writers.Go(func() { results[i] = f.Write(t.Context(), "log/0/1", bytes.Repeat([]byte{byte(i)}, 1000*(i+1))) })
 	}
 	writers.Wait()
+	require.NoError(t, errors.Join(results...))
 	data, err := f.Read(t.Context(), "log/0/1")
 	require.NoError(t, err)
-	winner := int(data[0])
-	require.NoError(t, results[winner])
-	for _, err := range slices.Delete(results, winner, winner+1) {
-		require.ErrorIs(t, err, fs.ErrExist)
-	}
+	require.Equal(t, bytes.Repeat(data[:1], 1000*(int(data[0])+1)), data)
 	require.Empty(t, names(t, f, objects.TempFolder))
+}
+
+func TestWalkFindsTheFilesWithAPrefixAtAnyDepth(t *testing.T) {
+	f := objects.Folder(t.TempDir())
+	for _, name := range []string{"log/10/a", "log/11/b/c", "log/1-x", "log/20/d", "logs"} {
+		require.NoError(t, f.Write(t.Context(), name, []byte(name)))
+	}
+	var found []string
+	for info, err := range f.Walk(t.Context(), "log/1") {
+		require.NoError(t, err)
+		require.EqualValues(t, len(info.Name), info.Size)
+		found = append(found, info.Name)
+	}
+	require.ElementsMatch(t, []string{"log/10/a", "log/11/b/c", "log/1-x"}, found)
 }
 
 func TestOnlyTheOwnerCanRead(t *testing.T) {
@@ -48,7 +60,7 @@ func TestOnlyTheOwnerCanRead(t *testing.T) {
 		t.Skip("Windows has no permission bits")
 	}
 	root := filepath.Join(t.TempDir(), "new")
-	require.NoError(t, objects.Folder(root).Create(t.Context(), "log/1", nil))
+	require.NoError(t, objects.Folder(root).Write(t.Context(), "log/1", nil))
 	for _, name := range []string{".", "log", "log/1"} {
 		info, err := os.Stat(filepath.Join(root, name))
 		require.NoError(t, err)
@@ -58,7 +70,7 @@ func TestOnlyTheOwnerCanRead(t *testing.T) {
 
 func TestRemoveCanBeRepeatedAndSparesAFolderWithFiles(t *testing.T) {
 	ctx, f := t.Context(), objects.Folder(t.TempDir())
-	require.NoError(t, f.Create(ctx, "log/0/1", nil))
+	require.NoError(t, f.Write(ctx, "log/0/1", nil))
 	require.NoError(t, f.Remove(ctx, "log/0/"))
 	require.Equal(t, []string{"log/0/"}, names(t, f, "log/"))
 	for _, name := range []string{"log/0/1", "log/0/1", "log/0/"} {
