@@ -186,7 +186,11 @@ type Config struct {
 	// NATSTLS has the CA of an external NATS, and the client certificate to present to it. Default:
 	// the system's CAs, and no certificate.
 	NATSTLS TLSFiles
-	// NATSCredentialsFile holds the JWT and the seed of a user of an external NATS. Default: none.
+	// NATSTLSFirst begins each connection to an external NATS with the TLS handshake, as a server
+	// with handshake_first requires. Default: false.
+	NATSTLSFirst bool
+	// NATSCredentialsFile holds the JWT and the seed of a user of an external NATS, or only the seed
+	// of an NKey. Default: none.
 	NATSCredentialsFile string
 	// TLS makes the HTTP API use HTTPS. Its CA verifies clients, and the peers to which requests
 	// are forwarded. The files are reloaded when they change. Default: plain HTTP.
@@ -380,6 +384,7 @@ func (c Config) changesNeedingRestart(next Config) []string {
 		"NATSTLS.Cert":        c.NATSTLS.Cert == next.NATSTLS.Cert,
 		"NATSTLS.Key":         c.NATSTLS.Key == next.NATSTLS.Key,
 		"NATSTLS.CA":          c.NATSTLS.CA == next.NATSTLS.CA,
+		"NATSTLSFirst":        c.NATSTLSFirst == next.NATSTLSFirst,
 		"NATSCredentialsFile": c.NATSCredentialsFile == next.NATSCredentialsFile,
 		"TLS.Cert":            c.TLS.Cert == next.TLS.Cert,
 		"TLS.Key":             c.TLS.Key == next.TLS.Key,
@@ -542,7 +547,8 @@ func (c Config) routeChecks() []configCheck {
 		{secret == "" || hasRoutes, "ClusterSecretFile", maskedSecret, embedded}, // masked, in case the secret itself was given instead of a path
 		{c.NATSTLS.Cert == "" || !hasRoutes, "NATSTLS.Cert", c.NATSTLS.Cert, external},
 		{c.NATSTLS.CA == "" || !hasRoutes, "NATSTLS.CA", c.NATSTLS.CA, external},
-		{c.NATSCredentialsFile == "" || !hasRoutes, "NATSCredentialsFile", c.NATSCredentialsFile, external},
+		{!c.NATSTLSFirst || !hasRoutes, "NATSTLSFirst", "true", external},
+		{c.NATSCredentialsFile == "" || !hasRoutes, "NATSCredentialsFile", maskedSecret, external}, // masked, in case it is the seed itself
 	})
 }
 

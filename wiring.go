@@ -91,7 +91,7 @@ func (c Config) placement() (p source.Placement) {
 func (c Config) securityFiles() security.Files {
 	return security.Files{
 		Users: c.UsersFile, ClusterSecret: c.ClusterSecretFile, NATSCredentials: c.NATSCredentialsFile,
-		HTTP: certs.Files(c.TLS), Route: certs.Files(c.RouteTLS), NATS: certs.Files(c.NATSTLS),
+		HTTP: certs.Files(c.TLS), Route: certs.Files(c.RouteTLS), NATS: certs.Files(c.NATSTLS), NATSTLSFirst: c.NATSTLSFirst,
 	}
 }
 

@@ -148,6 +148,11 @@ func (c Config) validateExternal() error {
 	case !wellFormed(c.URL):
 		return fmt.Errorf("%w: the URL of the external NATS is not like nats://user:password@host:4222; "+
 			"percent-encode special characters in the password, such as %%2F for / and %%2C for a comma", ErrConfig)
+	case len(wordsOf(c.URL, isSeed)) > 0:
+		return fmt.Errorf("%w: the URL of the external NATS has the seed of an NKey, which would be sent to the server: "+
+			"put it into a file, and name that with --nats-creds", ErrConfig)
+	case c.External.TLSFirst && hasScheme(c.URL, "ws", "wss"):
+		return fmt.Errorf("%w: --nats-tls-first does not apply to a WebSocket, where wss:// always begins with TLS: omit it", ErrConfig)
 	default:
 		return nil
 	}

@@ -16,7 +16,8 @@ const externalQueueLen = 64 << 10
 
 // client is the NATS connection of one lane, to the embedded or an external server.
 type client struct {
-	lane *lane
+	lane     *lane
+	external External
 	// connect dials the server. It is called again if the connection is closed permanently.
 	connect func(retry bool) (*nats.Conn, error)
 	conn    atomic.Pointer[nats.Conn]
@@ -27,7 +28,7 @@ type client struct {
 
 // openClient connects l and subscribes it.
 func (n *NATS) openClient(l *lane) error {
-	c := &client{lane: l}
+	c := &client{lane: l, external: n.cfg.External}
 	l.client = c
 	url, options, queueLen := n.cfg.URL, append(n.externalOptions(&c.status), n.cfg.External.options()...), externalQueueLen
 	if n.server != nil {
@@ -54,12 +55,15 @@ func (n *NATS) openClient(l *lane) error {
 		}),
 	)
 	c.connect = func(retry bool) (*nats.Conn, error) {
-		return nats.Connect(url, append(slices.Clone(options), nats.RetryOnFailedConnect(retry))...)
+		return nats.Connect(url, append(slices.Clone(options), nats.RetryOnFailedConnect(retry), c.external.loginOption(retry))...)
 	}
 	// The embedded server is running, so a connection to it fails only by a timeout on a busy machine.
 	conn, err := c.connect(n.cfg.Persist || n.server != nil)
+	if errors.Is(err, errNoCredentialsFile) {
+		return err
+	}
 	if err != nil {
-		return fmt.Errorf("connect to NATS at %s: %w: %w; %s", Redact(url), ErrUnreachable, err, n.cfg.External.hint(err))
+		return fmt.Errorf("connect to NATS at %s: %w: %w; %s", Redact(url), ErrUnreachable, err, c.external.hint(err))
 	}
 	if n.server == nil {
 		l.wg.Go(c.pump)

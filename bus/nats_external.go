@@ -6,6 +6,8 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"net/url"
 	"slices"
 	"strings"
@@ -16,7 +18,7 @@ import (
 )
 
 // External holds the credentials, beyond those in the URL, with which a node and an external NATS
-// authenticate each other. If CA or Certificate is set, a server without TLS is refused before
+// authenticate each other. If CA, Certificate or TLSFirst is set, a server without TLS is refused before
 // anything is sent to it.
 type External struct {
 	// CA verifies the server's certificate. Default: the system's CAs.
@@ -24,12 +26,15 @@ type External struct {
 	// Certificate returns the client certificate, if the server asks for one. It is called for
 	// every connection. Default: none.
 	Certificate func() (*tls.Certificate, error)
-	// CredentialsFile holds a user's JWT and seed, as nsc writes them. It is read for every
-	// connection. Default: none.
+	// CredentialsFile holds a user's JWT and seed, as nsc writes them, or only the seed of an NKey. It
+	// is read for every connection. Default: none.
 	CredentialsFile string
+	// TLSFirst begins each connection with the TLS handshake, as a server with handshake_first
+	// requires. Other servers refuse that. Default: false.
+	TLSFirst bool
 }
 
-func (e External) wantsTLS() bool { return e.CA != nil || e.Certificate != nil }
+func (e External) wantsTLS() bool { return e.CA != nil || e.Certificate != nil || e.TLSFirst }
 
 func (e External) options() []nats.Option {
 	var options []nats.Option
@@ -40,8 +45,8 @@ func (e External) options() []nats.Option {
 		}
 		options = append(options, nats.Secure(config))
 	}
-	if e.CredentialsFile != "" {
-		options = append(options, nats.UserCredentials(e.CredentialsFile))
+	if e.TLSFirst {
+		options = append(options, nats.TLSHandshakeFirst())
 	}
 	return options
 }
@@ -49,20 +54,30 @@ func (e External) options() []nats.Option {
 // hint suggests a remedy for a failed connection.
 func (e External) hint(err error) string {
 	_, unverified := errors.AsType[*tls.CertificateVerificationError](err)
+	_, isClearText := errors.AsType[tls.RecordHeaderError](err)
 	switch {
 	case unverified:
 		return "give the node the CA of the server's certificate, and use a name from that certificate in the URL"
 	case errors.Is(err, nats.ErrSecureConnWanted):
 		return "the server has no TLS"
+	case isClearText && e.TLSFirst:
+		return "the server does not begin with TLS: omit --nats-tls-first, or set handshake_first at the server"
 	case errors.Is(err, nats.ErrTLS) || strings.Contains(err.Error(), "remote error: tls"):
 		return "check that the node has a client certificate that the server accepts"
-	case e.CredentialsFile != "" && !errors.Is(err, nats.ErrNoServers):
-		return "check that " + e.CredentialsFile + " holds credentials for this server, in UTF-8"
-	case isRefusal(err):
-		return "check the user and the password in the URL"
+	case isSilence(err) && !e.TLSFirst:
+		return "check the URL, and that the server runs; if it has handshake_first, add --nats-tls-first"
+	case isRefusal(err), errors.Is(err, errBadCredentials):
+		return e.loginHint()
 	default:
 		return "check the URL, and that the server runs"
 	}
+}
+
+// isSilence reports whether a server has accepted a connection and then sent nothing, as one does that waits
+// for a TLS handshake. Either side may give up first.
+func isSilence(err error) bool {
+	failed, ok := errors.AsType[*net.OpError](err)
+	return errors.Is(err, io.EOF) || ok && failed.Op == "read"
 }
 
 func (n *NATS) externalSecurity() Security {
@@ -74,10 +89,13 @@ func (n *NATS) externalSecurity() Security {
 }
 
 // hasTLSScheme reports whether any of a comma-separated list of URLs asks for TLS. The client library then uses it for all.
-func hasTLSScheme(urls string) bool {
+func hasTLSScheme(urls string) bool { return hasScheme(urls, "tls", "wss") }
+
+// hasScheme reports whether any of a comma-separated list of URLs has one of the schemes.
+func hasScheme(urls string, schemes ...string) bool {
 	return slices.ContainsFunc(strings.Split(urls, ","), func(text string) bool {
-		text = strings.ToLower(strings.TrimSpace(text))
-		return strings.HasPrefix(text, "tls://") || strings.HasPrefix(text, "wss://")
+		scheme, _, isFound := strings.Cut(strings.ToLower(strings.TrimSpace(text)), "://")
+		return isFound && slices.Contains(schemes, scheme)
 	})
 }
 
@@ -222,22 +240,18 @@ func (c *client) health() error {
 	case conn.IsConnected():
 		return checkMaxPayload(conn)
 	case isRefusal(connErr):
-		return fmt.Errorf("%w: %w; check the user and the password in its URL, or the credentials file", ErrRefused, connErr)
+		return fmt.Errorf("%w: %w; %s", ErrRefused, connErr, c.external.loginHint())
 	case connErr == nil:
 		return ErrUnreachable
 	default:
-		return fmt.Errorf("%w: %w", ErrUnreachable, connErr)
+		return fmt.Errorf("%w: %w; %s", ErrUnreachable, connErr, c.external.hint(connErr))
 	}
 }
 
 // isRefusal reports whether err means that the server rejected the login.
 func isRefusal(err error) bool {
-	for _, refusal := range []error{nats.ErrAuthorization, nats.ErrAuthExpired, nats.ErrAuthRevoked, nats.ErrAccountAuthExpired} {
-		if errors.Is(err, refusal) {
-			return true
-		}
-	}
-	return false
+	refusals := []error{nats.ErrAuthorization, nats.ErrAuthExpired, nats.ErrAuthRevoked, nats.ErrAccountAuthExpired, nats.ErrNkeysNotSupported}
+	return slices.ContainsFunc(refusals, func(refusal error) bool { return errors.Is(err, refusal) })
 }
 
 // repair reopens a connection that was closed permanently, which some server errors cause, and
@@ -250,7 +264,11 @@ func (c *client) repair(ctx context.Context, silence, staleAfter time.Duration) 
 	switch {
 	case conn.IsClosed():
 		err = c.reopen()
+	case !conn.IsConnected() && c.hasOutdatedNKey(conn):
+		conn.Close()
+		err = c.reopen()
 	case !conn.IsConnected():
+		// The client library is reconnecting.
 	case refused != nil:
 		err = c.subscribe(conn)
 	case silence >= staleAfter:

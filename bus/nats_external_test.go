@@ -161,33 +161,26 @@ func TestExternalNATSWithCAAndClientCertificate(t *testing.T) {
 
 func TestExternalNATSWithCredentialsFile(t *testing.T) {
 	t.Parallel()
-	newKey := func(kind nkeys.PrefixByte) (nkeys.KeyPair, string) {
-		pair, err := nkeys.CreatePair(kind)
-		require.NoError(t, err)
-		public, err := pair.PublicKey()
-		require.NoError(t, err)
-		return pair, public
-	}
-	operator, operatorID := newKey(nkeys.PrefixByteOperator)
-	account, accountID := newKey(nkeys.PrefixByteAccount)
-	user, userID := newKey(nkeys.PrefixByteUser)
-	accountJWT, err := jwt.NewAccountClaims(accountID).Encode(operator)
+	operator, account, user := newTestKey(t, nkeys.PrefixByteOperator), newTestKey(t, nkeys.PrefixByteAccount), newTestKey(t, nkeys.PrefixByteUser)
+	accountJWT, err := jwt.NewAccountClaims(account.public).Encode(operator.pair)
 	require.NoError(t, err)
-	userJWT, err := jwt.NewUserClaims(userID).Encode(account)
+	userJWT, err := jwt.NewUserClaims(user.public).Encode(account.pair)
 	require.NoError(t, err)
-	seed, err := user.Seed()
-	require.NoError(t, err)
-	credentials, err := jwt.FormatUserConfig(userJWT, seed)
+	credentials, err := jwt.FormatUserConfig(userJWT, []byte(user.seed))
 	require.NoError(t, err)
 	accounts := &server.MemAccResolver{}
-	require.NoError(t, accounts.Store(accountID, accountJWT))
-	s := startServer(t, &server.Options{Host: "127.0.0.1", Port: -1, NoSigs: true, NoLog: true, TrustedKeys: []string{operatorID}, AccountResolver: accounts})
+	require.NoError(t, accounts.Store(account.public, accountJWT))
+	s := startServer(t, &server.Options{Host: "127.0.0.1", Port: -1, NoSigs: true, NoLog: true, TrustedKeys: []string{operator.public}, AccountResolver: accounts})
 
 	file := filepath.Join(t.TempDir(), "user.creds")
 	cfg := bus.Config{ID: "a", URL: s.ClientURL(), External: bus.External{CredentialsFile: file}}
 	require.NoError(t, os.WriteFile(file, []byte("something else"), 0o600))
 	_, err = bus.Open(t.Context(), cfg)
 	require.ErrorContains(t, err, file+" holds credentials")
+
+	require.NoError(t, os.WriteFile(file, []byte(user.seed), 0o600))
+	_, err = bus.Open(t.Context(), cfg)
+	require.ErrorContains(t, err, "in operator mode")
 
 	require.NoError(t, os.WriteFile(file, credentials, 0o600))
 	a := newNATS(t, cfg)

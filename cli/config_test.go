@@ -121,6 +121,7 @@ func TestConfigFileErrorsShowTheirPosition(t *testing.T) {
 		"name=a":                     ":1: write one setting per line",
 		"data: caf\xe9":              "UTF-8",
 		"tls-cert: a.crt":            "with its key, --tls-key",
+		"nats-tls-first: true":       "with an external NATS",
 		"nats-ca: ca.crt":            "with an external NATS",
 		"allow-host: a.example:1":    "a DNS name without a scheme or a port",
 		"shutdown-delay: -1s":        "a duration such as 5s",

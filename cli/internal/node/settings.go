@@ -138,12 +138,18 @@ func (o *nodeOptions) settings() []setting {
 		{"route-cert", "RouteTLS.Cert", &o.RouteTLS.Cert, "this node's certificate `FILE` for routes, as an alternative to a cluster secret"},
 		{"route-key", "RouteTLS.Key", &o.RouteTLS.Key, "private key `FILE` for --route-cert"},
 		{"route-ca", "RouteTLS.CA", &o.RouteTLS.CA, "CA `FILE` for verifying the --route-cert of all nodes"},
+	}, slices.Concat(o.natsSettings(), o.contentSettings(), o.replica.settings())...)
+}
+
+func (o *nodeOptions) natsSettings() []setting {
+	return []setting{
 		{natsURLFile, "", &o.natsURLFile, "`FILE` that contains the value of --nats-url"},
-		{"nats-creds", "NATSCredentialsFile", &o.NATSCredentialsFile, "user credentials `FILE` for the external NATS cluster"},
+		{"nats-creds", "NATSCredentialsFile", &o.NATSCredentialsFile, "`FILE` with the login for the external NATS cluster: a user's JWT and seed, or the seed of an NKey"},
 		{"nats-cert", "NATSTLS.Cert", &o.NATSTLS.Cert, "client certificate `FILE` for the external NATS cluster"},
 		{"nats-key", "NATSTLS.Key", &o.NATSTLS.Key, "private key `FILE` for --nats-cert"},
 		{"nats-ca", "NATSTLS.CA", &o.NATSTLS.CA, "CA `FILE` for verifying the external NATS cluster"},
-	}, append(o.contentSettings(), o.replica.settings()...)...)
+		{"nats-tls-first", "NATSTLSFirst", &o.NATSTLSFirst, "begin with the TLS handshake, as an external NATS cluster with handshake_first requires"},
+	}
 }
 
 func (o *nodeOptions) contentSettings() []setting {

@@ -50,6 +50,8 @@ type Files struct {
 	HTTP, Route, NATS, Follow             certs.Files
 	// OwnSecret is a cluster secret that is in no file.
 	OwnSecret string
+	// NATSTLSFirst says that connections to the external NATS begin with the TLS handshake.
+	NATSTLSFirst bool
 }
 
 // ProtectsRoutes reports whether routes have a secret or certificates.
@@ -77,7 +79,7 @@ type Credentials struct {
 
 // Read reads all the files. dataDir, which may be empty, is where the keys of identity providers are stored.
 func Read(files Files, dataDir string, log *slog.Logger) (*Credentials, error) {
-	c := &Credentials{External: bus.External{CredentialsFile: files.NATSCredentials}}
+	c := &Credentials{External: bus.External{CredentialsFile: files.NATSCredentials, TLSFirst: files.NATSTLSFirst}}
 	var err error
 	if files.Users != "" {
 		options := access.Options{Logger: log}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nkeys"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
@@ -157,6 +158,20 @@ func TestANodeShowsItsCertificateToAnExternalNATS(t *testing.T) {
 	require.Equal(t, "tls", awaitStatus(t, open(t, cfg), isReady).Routes)
 }
 
+func TestANodeLogsInByNKeyWhereTLSComesFirst(t *testing.T) {
+	t.Parallel()
+	files, user := nodeCertificate(t), must(nkeys.CreateUser())
+	cfg := local(t, "a")
+	cfg.NATSURL = startNATS(t, &server.Options{
+		Host: "127.0.0.1", Port: -1, NoSigs: true, NoLog: true, TLSTimeout: testTimeout.Seconds(), AuthTimeout: testTimeout.Seconds(),
+		TLSConfig: must(server.GenTLSConfig(&server.TLSConfigOpts{CertFile: files.Cert, KeyFile: files.Key})), TLSHandshakeFirst: true,
+		Nkeys: []*server.NkeyUser{{Nkey: must(user.PublicKey())}},
+	}).ClientURL()
+	cfg.NATSTLS, cfg.NATSTLSFirst, cfg.ReadyWait = kvnode.TLSFiles{CA: files.CA}, true, time.Millisecond
+	cfg.NATSCredentialsFile = fileWith(t, string(must(user.Seed())))
+	require.Equal(t, "tls", awaitStatus(t, open(t, cfg), isReady).Routes)
+}
+
 func TestInvalidUsersFilePreventsTheStart(t *testing.T) {
 	t.Parallel()
 	cfg := local(t, "a")
@@ -170,6 +185,11 @@ func TestSecretGivenInPlaceOfItsPathIsNotEchoed(t *testing.T) {
 	cfg := local(t, "a")
 	cfg.NATSURL, cfg.ClusterSecretFile = "nats://127.0.0.1:1", "hunter2"
 	require.ErrorContains(t, cfg.Validate(), "ClusterSecretFile")
+	require.NotContains(t, cfg.Validate().Error(), "hunter2")
+
+	cfg = local(t, "a")
+	cfg.NATSCredentialsFile = "hunter2"
+	require.ErrorContains(t, cfg.Validate(), "NATSCredentialsFile")
 	require.NotContains(t, cfg.Validate().Error(), "hunter2")
 }
 
@@ -411,7 +431,7 @@ func TestAReloadNamesEveryFieldThatNeedsARestart(t *testing.T) {
 		Name: "x", HTTP: addr, RESP: "127.0.0.1:2", Route: addr, Advertise: addr, Join: []string{addr}, Dial: map[string]string{addr: addr}, Cluster: "x",
 		DataDir: "x", Storage: kvnode.OnDisk, CacheDir: "x", NATSURL: addr, OnTrap: kvnode.OnTrapExit, ReadyWait: 1, AwaitOthers: true,
 		ForgetAfter: 1, ForgetAll: true, LateBytes: 1, FixLateBytes: true, HistoryBytes: 1, JournalBytes: 1 << 20, JournalAge: 1, JournalSkipMemoryTables: true,
-		BootstrapExpect: 3, ForgetOnLeave: true, ForgetDevicesAfter: time.Hour, StaleAfter: 1, NATSTLS: files, NATSCredentialsFile: "x", TLS: files,
+		BootstrapExpect: 3, ForgetOnLeave: true, ForgetDevicesAfter: time.Hour, StaleAfter: 1, NATSTLS: files, NATSTLSFirst: true, NATSCredentialsFile: "x", TLS: files,
 		RequireClientCert: true, UsersFile: "x", Insecure: true, OpenMetrics: true, AllowOrigins: []string{"https://app.example"}, MaxConnections: 1,
 		RESPAdvertise: addr, Site: "x", PlainTable: "x", DisableConsole: true, DisableCompression: true, AllowHosts: []string{"kv.example"}, LeaveTimeout: 1,
 		Content: kvnode.ContentConfig{Weight: 2, MaxBytes: 1, KeyFile: "x", Grace: time.Hour, Rate: 1, Interval: time.Hour, ScrubPeriod: time.Hour},
