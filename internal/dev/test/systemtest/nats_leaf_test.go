@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -49,6 +51,8 @@ type leafLink struct {
 	mu    sync.Mutex
 	isCut bool
 	open  []net.Conn
+	// numRestarts counts the restarts of a router on the way. The packets of older connections vanish.
+	numRestarts atomic.Int64
 }
 
 func newLeafLink(t *testing.T, hubAddr string) *leafLink {
@@ -64,8 +68,9 @@ func newLeafLink(t *testing.T, hubAddr string) *leafLink {
 				continue
 			}
 			link.update(func() { link.open = append(link.open, leaf, hub) })
-			running.Go(func() { _, _ = io.Copy(hub, leaf) })
-			running.Go(func() { _, _ = io.Copy(leaf, hub) })
+			openedAfter := link.numRestarts.Load()
+			running.Go(func() { _, _ = io.Copy(routedWriter{link, hub, openedAfter}, leaf) })
+			running.Go(func() { _, _ = io.Copy(routedWriter{link, leaf, openedAfter}, hub) })
 		}
 	})
 	t.Cleanup(func() {
@@ -74,6 +79,20 @@ func newLeafLink(t *testing.T, hubAddr string) *leafLink {
 		running.Wait()
 	})
 	return link
+}
+
+// routedWriter writes to a connection until the router restarts, and then discards all data without an error.
+type routedWriter struct {
+	link        *leafLink
+	conn        net.Conn
+	openedAfter int64
+}
+
+func (w routedWriter) Write(p []byte) (int, error) {
+	if w.link.numRestarts.Load() != w.openedAfter {
+		return len(p), nil
+	}
+	return w.conn.Write(p)
 }
 
 func (l *leafLink) setCut(to bool) { l.update(func() { l.isCut = to }) }
@@ -151,6 +170,40 @@ func TestLeafNodesMergeAfterACutLinkAndARestart(t *testing.T) {
 		require.Equal(t, "stock.changed lamp", message.Subject+" "+message.Header.Get("Key"), "another account hears nothing of the nodes")
 		last = string(message.Data)
 	}
+}
+
+func TestALeafNodeReconnectsAfterARouterHasRestarted(t *testing.T) {
+	t.Parallel()
+	ctx, hub := testContext(t), startNATS(t, natsOptions(t, "hub.conf", ""))
+	link := newLeafLink(t, fmt.Sprint("127.0.0.1:", must(hub.Varz(nil)).LeafNode.Port))
+	options := natsOptions(t, "leaf.conf", link.addr)
+
+	// A ping queues behind the data, so the link must outlast the largest value at the slowest rate that the manual allows.
+	const slowestBitsPerSecond = 2_000_000
+	shortestWait := options.PingInterval * time.Duration(options.MaxPingsOut)
+	require.Greater(t, shortestWait, time.Second*8*kv.MaxValueBytes/slowestBitsPerSecond)
+	require.Less(t, shortestWait+options.PingInterval, time.Minute)
+
+	options.LeafNode.PingInterval = options.PingInterval / testsize.Pick[time.Duration](25, 1)
+	nodeAt := func(name string, s *server.Server) *kvnode.Node {
+		cfg := onDisk(t, name, t.TempDir())
+		cfg.NATSURL, cfg.ReadyWait = natsURL(s, "kvnode:kv"), 300*time.Millisecond
+		return open(t, cfg)
+	}
+	office := nodeAt("office", hub)
+	require.NoError(t, office.AwaitReady(ctx))
+	must(office.CreateTable(ctx, "stock", kv.TableOptions{Ack: kv.AckLocal}))
+	leaf := startNATS(t, options)
+	await(t, func() bool { return hub.NumLeafNodes() == 1 })
+	north := nodeAt("north", leaf)
+	awaitConverged(t, office, north)
+
+	link.numRestarts.Add(1)
+	must(north.Put(ctx, "stock", oneKey("lamp", "7")))
+	await(t, func() bool {
+		e, err := office.Get(ctx, "stock", "lamp")
+		return err == nil && string(e.Value) == "7"
+	})
 }
 
 func numConnected(s kvnode.Status) (n int) {
