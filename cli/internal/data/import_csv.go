@@ -44,6 +44,8 @@ type csvTable struct {
 	// isExport is set if the header is that of --output csv, so cells may be escaped by
 	// csvfile.Guard.
 	isExport, hasNotedSpaces bool
+	// lastKey is the key of the previous row.
+	lastKey string
 	// columns is set for a file of records.
 	columns *recordColumns
 }
@@ -268,6 +270,12 @@ func (t *csvTable) next() (item importEntry, err error) {
 		t.notef("line %d: spaces are part of a cell, as in the key %s", line, shell.Quoted(item.Key))
 	}
 	item.line, item.size = line, len(item.Key)+len(item.Value)
+	if t.isExport && item.Key == t.lastKey {
+		// Only the export of a bag has several rows for a key. As a list, the value is refused by any other table, where it
+		// would replace that of the row before.
+		item.Value, item.Values = nil, [][]byte{item.Value}
+	}
+	t.lastKey = item.Key
 	return item, nil
 }
 

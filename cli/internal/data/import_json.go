@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/kvnode/kvnode/cli/internal/peerexport"
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/internal/base/format/input"
 	"github.com/kvnode/kvnode/internal/base/format/strictjson"
@@ -111,6 +112,8 @@ type jsonRow struct {
 	// values is decoded only if there is no value, for the same reason.
 	values        []byte
 	repeatsValues bool
+	// rawValue is the value as the file has it, and ignoredDoc a field named doc that no flag mentions.
+	rawValue, ignoredDoc []byte
 }
 
 func (r *jsonRow) setFields(object []byte, seen map[role]bool) error {
@@ -120,6 +123,9 @@ func (r *jsonRow) setFields(object []byte, seen map[role]bool) error {
 		switch {
 		case as == roleSkipped:
 			r.notePending(name, raw)
+			if string(name) == "doc" && !r.isSkipped("doc") {
+				r.ignoredDoc = raw
+			}
 			continue
 		case slices.Contains(given, as) && as != roleMaybeExpiry && as != roleType && as != roleValues && as != roleContent && as != roleMerged:
 			return fmt.Errorf("field %s is given more than once", shell.Quoted(string(name)))
@@ -128,6 +134,9 @@ func (r *jsonRow) setFields(object []byte, seen map[role]bool) error {
 		if err := r.setField(string(name), as, raw); err != nil {
 			return err
 		}
+	}
+	if err := peerexport.CheckEntry(r.rawValue, r.ignoredDoc); err != nil {
+		return err
 	}
 	return r.decodeOptionalFields()
 }
@@ -196,14 +205,23 @@ func (r *jsonRow) setField(name string, as role, raw []byte) error {
 		r.endsPage = string(raw) == `"next"`
 	case raw[0] != '"' && (as == roleKeyBase64 || as == roleValueBase64):
 		return fmt.Errorf("%s: expected a base64 string, not %s", name, shell.Truncate(string(raw)))
+	case as == roleKey && isExtendedJSON(raw):
+		return extendedJSONKey(name, raw)
+	case as == roleValue:
+		r.rawValue = raw
+		return r.setText(name, as, raw, r.jsonValues.ofEntry)
 	default:
-		text, err := textOf(raw)
-		if err != nil {
-			return fmt.Errorf("%s: %w", shell.Truncate(name), err)
-		}
-		return r.set(name, as, text)
+		return r.setText(name, as, raw, textOf)
 	}
 	return nil
+}
+
+func (r *jsonRow) setText(name string, as role, raw []byte, convert func([]byte) ([]byte, error)) error {
+	text, err := convert(raw)
+	if err != nil {
+		return fmt.Errorf("%s: %w", shell.Truncate(name), err)
+	}
+	return r.set(name, as, text)
 }
 
 // noteContent recognizes the hash, size and type that a content table lists. Anything else of that name is
@@ -241,30 +259,4 @@ func textOf(raw []byte) ([]byte, error) {
 		return nil, errors.New(shell.TrimBadRequest(err))
 	}
 	return []byte(*j.Value), nil
-}
-
-// objectEntries yields the members of a JSON object as entries.
-func objectEntries(file io.Reader) iter.Seq2[importEntry, error] {
-	return func(yield func(importEntry, error) bool) {
-		for m, err := range input.Members(file, maxEntryBytes) {
-			var item importEntry
-			if err == nil {
-				item, err = parseMember(m)
-			}
-			if !yield(item, err) || err != nil {
-				return
-			}
-		}
-	}
-}
-
-func parseMember(m input.Member) (importEntry, error) {
-	value, err := textOf(m.Raw)
-	if string(m.Raw) == "null" {
-		err = errors.New(`null could mean no value or the text "null": omit the key, or write a string`)
-	}
-	if err != nil {
-		return importEntry{}, &input.Error{Line: m.Line, Err: fmt.Errorf("key %s: %w", shell.Quoted(m.Name), err)}
-	}
-	return importEntry{Key: m.Name, Value: value, line: m.Line, size: len(m.Name) + len(value)}, nil
 }

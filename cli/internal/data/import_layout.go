@@ -3,6 +3,7 @@ package data
 import (
 	"bufio"
 	"cmp"
+	"errors"
 	"io"
 	"iter"
 	"maps"
@@ -67,7 +68,10 @@ type layout struct {
 	// records is nil unless --records is set.
 	records *recordOptions
 	// peer is nil unless the file is the export of another database.
-	peer *peerexport.Reader
+	peer       *peerexport.Reader
+	jsonValues jsonValues
+	// mayRepeatNames lets the last of several members with one name win, in --format object.
+	mayRepeatNames bool
 	// notesZone is set while the note about dates without a time zone has yet to be printed.
 	notesZone bool
 	// hasNotedPending is set once the warning about a device's pending writes has been printed.
@@ -106,7 +110,7 @@ func importFlags() []cli.Flag {
 		&cli.StringFlag{Name: "time-zone", Usage: "time `ZONE` for dates that have none, such as Europe/Paris or Local", DefaultText: "UTC"},
 		&cli.StringFlag{Name: "key-prefix", Usage: "put this `TEXT` before each imported key, such as space/ID/ to import into a space"},
 		&cli.BoolFlag{Name: "keep-going", Usage: "list the entries that the table refuses, as by its schema or check, import the others, and then fail"},
-		keyDepthFlag(),
+		keyDepthFlag(), stringsFlag(),
 	}, recordFlags()...)
 }
 
@@ -128,7 +132,7 @@ func defaultLayout(notef func(string, ...any)) *layout {
 	} {
 		l.roles[foldName(string(r))] = r
 	}
-	for name := range strings.FieldsSeq("expire expiry expiration expireat expiresat expireson expiresin ttls ttlsec ttlseconds timetolive") {
+	for name := range strings.FieldsSeq("expire expiry expiration expirationttl expireat expiresat expireson expiresin ttls ttlsec ttlseconds timetolive") {
 		l.roles[name] = roleMaybeExpiry
 	}
 	for name := range strings.FieldsSeq("ifabsent ifunchanged ifmatch ifnonematch") {
@@ -140,7 +144,7 @@ func defaultLayout(notef func(string, ...any)) *layout {
 // layoutOf reads the flags of an import.
 func (sh *commands) layoutOf(c *cli.Context) (*layout, error) {
 	l := defaultLayout(sh.Notef)
-	return l, cmp.Or(l.setFormat(c), l.setPeer(c), l.setRecords(c), l.setColumns(c), l.setDates(c))
+	return l, cmp.Or(l.setFormat(c), l.setPeer(c), l.setRecords(c), l.setStrings(c), l.setColumns(c), l.setDates(c))
 }
 
 func (l *layout) setFormat(c *cli.Context) error {
@@ -222,15 +226,19 @@ func (l *layout) columnOf(r role) string { return cmp.Or(l.chosen[r], string(r))
 
 // entries yields the entries of a file, and stops after an error.
 func (l *layout) entries(source io.Reader) iter.Seq2[importEntry, error] {
-	file := bufio.NewReader(source)
-	if l.format == "" && regexp.MustCompile(`^\s*($|\{|\[\s*($|[][{])|null\s*($|[[{n]))`).Match(startOf(file)) {
+	file := bufio.NewReaderSize(source, peerexport.HeadBytes)
+	head := startOf(file)
+	if l.format == "" && regexp.MustCompile(`^\s*($|\{|\[\s*($|[][{])|null\s*($|[[{n]))`).Match(head) {
 		l.format = "json"
+	}
+	if err := l.checkHead(head); err != nil {
+		return func(yield func(importEntry, error) bool) { yield(importEntry{}, err) }
 	}
 	switch {
 	case l.peer != nil:
 		return l.peerEntries(file)
 	case l.format == "object":
-		return objectEntries(file)
+		return l.objectEntries(file)
 	case l.format != "json":
 		return l.tableEntries(file)
 	}
@@ -238,8 +246,23 @@ func (l *layout) entries(source io.Reader) iter.Seq2[importEntry, error] {
 	if l.records != nil {
 		entries = l.jsonRecords(file)
 	}
-	if format := peerexport.Recognize(startOf(file)); format != "" {
+	if format := peerexport.Recognize(head); format != "" {
 		return l.withPeerAdvice(entries, format)
 	}
 	return entries
+}
+
+// checkHead refuses a file whose start shows that it does not fit the flags.
+func (l *layout) checkHead(head []byte) error {
+	switch {
+	case l.peer != nil:
+		return nil // its reader checks
+	case l.format == "object":
+		return peerexport.CheckTree(head)
+	case l.format == "json":
+		return peerexport.CheckResponse(head)
+	case l.jsonValues.form != stringsUnset:
+		return errors.New("the file is CSV, whose cells are always text: omit --strings")
+	}
+	return nil
 }

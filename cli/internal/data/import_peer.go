@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"regexp"
 
 	"github.com/urfave/cli/v2"
 
@@ -71,21 +72,15 @@ func startOf(file *bufio.Reader) []byte {
 }
 
 // withPeerAdvice is for a file that seems to have a peer's format, and is read as other JSON. If its first entry fails, the usual
-// advice would mislead: for CouchDB's rows, following it would import only their revisions.
+// advice about columns would mislead.
 func (l *layout) withPeerAdvice(entries iter.Seq2[importEntry, error], format string) iter.Seq2[importEntry, error] {
 	return func(yield func(importEntry, error) bool) {
 		isFirst := true
 		for item, err := range entries {
 			inFile, isOfFile := errors.AsType[*input.Error](err)
-			hasOnlyRevision := format == peerexport.CouchDB && bytes.HasPrefix(item.Value, []byte(`{"rev":`))
-			switch {
-			case !isFirst:
-				// The flags fit this file.
-			case isOfFile:
+			if isFirst && isOfFile {
 				err = &input.Error{Line: inFile.Line, Err: fmt.Errorf("the file looks like an export of another database: "+
 					"import it with --format %s, and without flags for columns. If it is not one: %w", format, inFile.Err)}
-			case hasOnlyRevision:
-				l.notef("kvnode: warning: this stores only the revisions of CouchDB's rows: for the documents, import again with --format couchdb")
 			}
 			isFirst = false
 			if !yield(item, err) {
@@ -93,4 +88,14 @@ func (l *layout) withPeerAdvice(entries iter.Seq2[importEntry, error], format st
 			}
 		}
 	}
+}
+
+var extendedJSONStart = regexp.MustCompile(`^\{\s*"\$`)
+
+// isExtendedJSON reports whether a value is one of MongoDB's types, such as {"$oid":"..."}. As a key, its text would differ
+// between the dialects of the export.
+func isExtendedJSON(value []byte) bool { return extendedJSONStart.Match(value) }
+
+func extendedJSONKey(field string, value []byte) error {
+	return fmt.Errorf("%s is %s, as in an export of MongoDB: import the file with only --format mongodb", shell.Quoted(field), shell.Truncate(string(value)))
 }

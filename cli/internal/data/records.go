@@ -55,7 +55,7 @@ func recordFlags() []cli.Flag {
 			KeepSpace: true,
 		},
 		&cli.StringFlag{Name: "decimal-mark", Usage: "with --records: the `CHARACTER` before the fraction in columns of numbers, '.' or ','"},
-		&cli.BoolFlag{Name: "repeated-keys", Usage: "with --records, or the format of another database: accept several records with one key; the last wins, unless the table is a bag"},
+		&cli.BoolFlag{Name: "repeated-keys", Usage: "with --records, --format object, or the format of another database: accept several records with one key; the last wins, unless the table is a bag"},
 	}
 }
 
@@ -64,7 +64,12 @@ func (l *layout) setRecords(c *cli.Context) error {
 		return nil
 	}
 	if !c.Bool("records") {
-		return refuseFlags(c, "only applies to records: add --records, or omit the flag", "column-type", "decimal-mark", "repeated-keys")
+		recordsOnly := []string{"column-type", "decimal-mark"}
+		if l.format != "object" {
+			recordsOnly = append(recordsOnly, "repeated-keys")
+		}
+		l.mayRepeatNames = c.Bool("repeated-keys")
+		return refuseFlags(c, "only applies to records: add --records, or omit the flag", recordsOnly...)
 	}
 	l.records = &recordOptions{types: map[string]columnType{}, skipped: c.StringSlice("skip-column"), decimalMark: c.String("decimal-mark")}
 	switch mark := l.records.decimalMark; {
@@ -236,6 +241,14 @@ func (d *document) insert(at int, name string, value []byte) {
 }
 
 func (d *document) add(name string, value []byte) { d.insert(len(d.names), name, value) }
+
+// member returns nil if the document has no member of that name.
+func (d *document) member(name string) []byte {
+	if i := slices.Index(d.names, name); i >= 0 {
+		return d.values[i]
+	}
+	return nil
+}
 
 // checkNames refuses a repeated member, of whose values other programs would see only one.
 func (d *document) checkNames() error {

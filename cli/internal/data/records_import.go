@@ -1,7 +1,6 @@
 package data
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -12,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/kvnode/kvnode/cli/internal/csvfile"
+	"github.com/kvnode/kvnode/cli/internal/peerexport"
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/internal/base/format/input"
 )
@@ -77,6 +77,9 @@ func (l *layout) parseRecord(v input.Value, seen map[role]bool, skipped map[stri
 		return item, errors.New("the file is JSON, whose values keep their types: omit --column-type and --decimal-mark")
 	}
 	whole, err := parseObject(v.Raw)
+	if err == nil && whole.member("key") != nil {
+		err = peerexport.CheckRecord(whole.member("value"), whole.member("doc"))
+	}
 	if err == nil {
 		item, err = l.recordEntry(l.withoutSkipped(whole, skipped), func(r role) (string, error) { return l.memberFor(whole, r, seen) })
 	}
@@ -129,8 +132,8 @@ func (l *layout) memberFor(d document, r role, seen map[role]bool) (string, erro
 		return "", nil
 	}
 	text, err := keyText(d.values[i])
-	if isExtendedJSON := bytes.HasPrefix(d.values[i], []byte(`{"$`)); isExtendedJSON && r == roleKey {
-		return "", fmt.Errorf("%s is %s, as in an export of MongoDB: import the file with only --format mongodb", shell.Quoted(d.names[i]), shell.Truncate(string(d.values[i])))
+	if r == roleKey && isExtendedJSON(d.values[i]) {
+		return "", extendedJSONKey(d.names[i], d.values[i])
 	}
 	if err != nil {
 		return "", fmt.Errorf("%s is %s: %w: correct it, or choose another field with --%s-column", shell.Quoted(d.names[i]), shell.Truncate(string(d.values[i])), err, r)

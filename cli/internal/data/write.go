@@ -61,6 +61,8 @@ func (sh *commands) putCommand() *cli.Command {
 			"2030-01-31T12:00:00Z, 31.01.2030 12:00 or Jan 31, 2030, or a Unix time in seconds or milliseconds. Rows that have already " +
 			"expired are skipped. An import is slow if every row has a different ttl, so use expires for such data. In JSON, a key or " +
 			"value that is not a string is stored as compact JSON.\n\n" +
+			"A JSON string is stored without its quotes. If a string such as \"1.10\" could then be taken for another value, the import " +
+			"stops and asks for --strings. That applies to any such string in --format object, and to entries if others have a number or a boolean.\n\n" +
 			"An import stops at the first error, and earlier rows stay stored. With --keep-going, it continues after a refused value. If a node in --addr fails, an import into a strong " +
 			"table continues at another one. An import into a sharded table may have to be run again.\n\n" +
 			"In an eventual table, entries that have not changed are not written again. A key that was exported with a conflict gets " +

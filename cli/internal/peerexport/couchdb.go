@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,7 +23,36 @@ const (
 	notedPartial   = "rows of total_rows that the file lacks (export without limit, skip or a range to get all)"
 )
 
-var errNoDocs = errors.New("this row has only a revision, and not its document: export again with _all_docs?include_docs=true")
+var (
+	errNoDocs   = errors.New("this row has only a revision, and not its document: export again with _all_docs?include_docs=true")
+	errDocInRow = errors.New(`this is a row of CouchDB, whose document is in "doc": import it with --format couchdb, or leave that out with --skip-column doc`)
+
+	couchDBResponse = regexp.MustCompile(`^\s*\{\s*"(total_rows|offset|update_seq|rows|docs|bookmark|execution_stats|new_edits|warning|error)"\s*:`)
+	// revisionValue matches the value of a row of _all_docs.
+	revisionValue = regexp.MustCompile(`^\{\s*("deleted"\s*:\s*true\s*,\s*)?"rev"\s*:\s*"\d+-\w+"\s*(,\s*"deleted"\s*:\s*true\s*)?\}$`)
+)
+
+// CheckEntry returns an error if an entry is a row of CouchDB, whose value is not its document. value and doc are the field
+// that would be stored and the ignored field "doc", or nil.
+func CheckEntry(value, doc []byte) error {
+	if isCouchDBDocument(doc) {
+		return errDocInRow
+	}
+	return CheckRecord(value, doc)
+}
+
+// CheckRecord returns an error if a record is a row of CouchDB that lacks its document. value and doc are the fields of those
+// names, or nil.
+func CheckRecord(value, doc []byte) error {
+	if revisionValue.Match(value) && !isCouchDBDocument(doc) {
+		return errNoDocs
+	}
+	return nil
+}
+
+func isCouchDBDocument(value []byte) bool {
+	return memberOf(value, "_id") != nil && memberOf(value, "_rev") != nil
+}
 
 // couchDBPage is a response of _all_docs or _find, or the body of a request for _bulk_docs.
 type couchDBPage struct {
@@ -67,19 +97,17 @@ func (p *couchDBPage) convert(n jsonstream.Node) (Document, error) {
 func (r *Reader) fromCouchDB(n jsonstream.Node) (Document, error) {
 	doc := n.Raw
 	if isRow := memberOf(doc, "_id") == nil && memberOf(doc, "key") != nil; isRow {
-		doc = memberOf(n.Raw, "doc")
-		if string(doc) == "null" || memberOf(n.Raw, "error") != nil {
-			key, _ := stringOf(memberOf(n.Raw, "key"))
-			r.note(notedDeleted, key)
-			return Document{}, nil
-		}
-		if doc == nil {
-			return Document{}, errNoDocs
+		var err error
+		if doc, err = r.documentOfRow(n.Raw); doc == nil {
+			return Document{}, err
 		}
 	}
 	id := memberOf(doc, "_id")
 	if id == nil {
 		return Document{}, errors.New("this is neither a row nor a document with an _id: export with _all_docs?include_docs=true")
+	}
+	if id[0] != '"' {
+		return Document{}, fmt.Errorf("the _id %.80s is not a string, so this is not from CouchDB: try --format mongodb", id)
 	}
 	key, err := keyOf(id)
 	switch {
@@ -93,6 +121,23 @@ func (r *Reader) fromCouchDB(n jsonstream.Node) (Document, error) {
 		return Document{}, nil
 	}
 	return Document{Key: key, Value: r.withoutRevision(key, doc)}, nil
+}
+
+// documentOfRow returns nil, and no error, for the row of a document that does not exist.
+func (r *Reader) documentOfRow(row []byte) ([]byte, error) {
+	doc, value, failure := memberOf(row, "doc"), memberOf(row, "value"), memberOf(row, "error")
+	exists := memberOf(value, "rev") != nil && string(memberOf(value, "deleted")) != "true"
+	switch isNull := string(doc) == "null"; {
+	case failure != nil && string(failure) != `"not_found"`:
+		return nil, fmt.Errorf("this row has the error %.80s instead of its document: export again", failure)
+	case failure != nil, isNull && !exists:
+		key, _ := stringOf(memberOf(row, "key"))
+		r.note(notedDeleted, key)
+		return nil, nil
+	case doc == nil, isNull:
+		return nil, errNoDocs
+	}
+	return doc, nil
 }
 
 func (r *Reader) withoutRevision(key string, doc []byte) []byte {

@@ -12,7 +12,6 @@ import (
 	"fmt"
 	"io"
 	"iter"
-	"regexp"
 	"strings"
 	"unicode/utf8"
 
@@ -27,15 +26,6 @@ const (
 	MongoDB  = "mongodb"
 	CouchDB  = "couchdb"
 	Firebase = "firebase"
-)
-
-// HeadBytes is how much of a file Recognize needs.
-const HeadBytes = 512
-
-var (
-	couchDBResponse = regexp.MustCompile(`^\s*\{\s*"(total_rows|offset|update_seq|rows|docs|new_edits|warning|error)"\s*:`)
-	couchDBRows     = regexp.MustCompile(`^\s*\{\s*"(total_rows|offset)"\s*:|"value"\s*:\s*\{\s*"rev"\s*:|"_rev"\s*:`)
-	mongoDBDocument = regexp.MustCompile(`^[\s\[]*\{\s*"_id"\s*:|"\$oid"\s*:`)
 )
 
 // Document is a key and its value, which is compact JSON.
@@ -63,21 +53,16 @@ type note struct {
 	count          int
 }
 
-// Recognize returns the format that the start of a text seems to have, or "". Firebase's export looks like any other JSON.
-func Recognize(head []byte) string {
-	switch {
-	case couchDBRows.Match(head):
-		return CouchDB
-	case mongoDBDocument.Match(head):
-		return MongoDB
-	}
-	return ""
-}
-
 // Documents yields the documents of a file in any encoding that package input reads, and stops after an error.
 func (r *Reader) Documents(file io.Reader) iter.Seq2[Document, error] {
 	return func(yield func(Document, error) bool) {
-		nodes, convert := r.open(bufio.NewReader(input.NewReader(file)))
+		text := bufio.NewReaderSize(input.NewReader(file), HeadBytes)
+		head, err := text.Peek(HeadBytes) // the next read repeats any error
+		if err := r.checkHead(head, errors.Is(err, io.EOF)); err != nil {
+			yield(Document{}, err)
+			return
+		}
+		nodes, convert := r.open(text, head)
 		for n, err := range nodes {
 			if err != nil {
 				yield(Document{}, err)
@@ -99,11 +84,23 @@ func (r *Reader) Documents(file io.Reader) iter.Seq2[Document, error] {
 	}
 }
 
+func (r *Reader) checkHead(head []byte, isWhole bool) error {
+	switch {
+	case r.Format == MongoDB:
+		return CheckResponse(head) // the export of an empty collection is an empty file
+	case isWhole && len(bytes.TrimSpace(head)) == 0:
+		return errors.New("the file is empty, which means that the export has failed: export again")
+	case r.Format == Firebase:
+		return r.checkFirebaseHead(head)
+	default:
+		return nil // CouchDB may report an error after some rows too, so couchDBPage looks for it
+	}
+}
+
 // converter returns a document without a value for a node that stores nothing.
 type converter func(jsonstream.Node) (Document, error)
 
-func (r *Reader) open(text *bufio.Reader) (iter.Seq2[jsonstream.Node, error], converter) {
-	head, _ := text.Peek(HeadBytes) // the next read repeats any error
+func (r *Reader) open(text io.Reader, head []byte) (iter.Seq2[jsonstream.Node, error], converter) {
 	switch {
 	case r.Format == Firebase:
 		return jsonstream.Walk(text, r.MaxBytes, func(path []string) bool { return len(path) < r.KeyDepth }), r.fromFirebase
@@ -167,11 +164,8 @@ func memberOf(value []byte, name string) []byte {
 
 func isObject(value []byte) bool { return len(value) > 0 && value[0] == '{' }
 
-// keyOf returns the key of an ID: the text of a string, or else its JSON, as for 7 or {"year":2030}.
+// keyOf returns the text of an ID that is a string.
 func keyOf(id []byte) (string, error) {
-	if id[0] != '"' {
-		return string(id), nil
-	}
 	key, ok := stringOf(id)
 	if !ok {
 		return "", errors.New("the _id is not valid Unicode, or contains the replacement character U+FFFD: give the document another")

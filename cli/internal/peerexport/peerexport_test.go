@@ -50,7 +50,7 @@ func TestValuesThatJSONCannotExpressStayAsTheyAre(t *testing.T) {
 		documents, notes, err := read(peerexport.MongoDB, document)
 		require.NoError(t, err)
 		require.Equal(t, []string{"7 " + document}, documents)
-		require.Equal(t, `values of types that JSON lacks, which stay as in the file: 1, first at the key "7"`, notes)
+		require.Equal(t, `values of types that JSON lacks, which stay Extended JSON: 1, first at the key "7"`, notes)
 	}
 }
 
