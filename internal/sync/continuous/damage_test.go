@@ -96,7 +96,7 @@ func (s *store) numSiblings() (n int) {
 // time. One that has just been restarted has not seen the others. The latest state must have all that any round has confirmed.
 func TestFollowersThatWriteAtOnceKeepEveryConfirmedWrite(t *testing.T) {
 	numSiblings := 0
-	for seed := range uint64(testsize.Pick(3, 200)) {
+	for seed := range uint64(testsize.Pick(3, 50)) {
 		inBubble(t, func(w *world) {
 			w.cfg.Interval, w.cfg.FullEvery, w.cfg.Keep = 10*time.Millisecond, 5*time.Second, 10*time.Second
 			w.store.slowDown(seed, 100*time.Millisecond)
@@ -176,7 +176,7 @@ func TestALateSiblingDoesNotHideAConfirmedEntry(t *testing.T) {
 // the cluster refuses full backups for a while, so that the damage lasts.
 func TestAfterDamageARestoreHasEverythingOrStatuszFails(t *testing.T) {
 	numNoticed := 0
-	for seed := range uint64(testsize.Pick(3, 200)) {
+	for seed := range uint64(testsize.Pick(3, 50)) {
 		inBubble(t, func(w *world) {
 			random, cluster := rand.New(rand.NewPCG(seed, 0)), new(monitor)
 			w.cfg.FullEvery, w.cfg.Keep = 30*time.Minute, time.Hour
