@@ -70,7 +70,7 @@ func writeUsers(dir, adminHash string, key *devkey.Key) (string, error) {
 	file := &access.File{
 		Users: []*access.User{{Name: "root", Tokens: []string{adminHash}, Admin: []string{"*"}}},
 		Issuers: []*access.Issuer{{
-			Name: "demo", Issuer: appIssuer, Audience: audience, Keys: "keys.json",
+			Name: "demo", Issuer: appIssuer, Audiences: access.Audiences{audience}, Keys: "keys.json",
 			Write:  []string{"boards:user/{sub}/", "photos:user/{sub}/"},
 			Spaces: "members", Shared: []string{"boards"}, Authored: []string{"comments", "photos", "presence"},
 		}},

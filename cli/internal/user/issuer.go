@@ -47,15 +47,18 @@ func (sh *commands) addIssuerCommand() *cli.Command {
 			"object's members as {roles.*}.\n\n" +
 			"The provider's keys are found by OpenID Connect discovery, unless --keys, --secret-file or --dev is given. To change an " +
 			"issuer's limits, edit the file.\n\n" +
+			"A token must meet every --require, as in 'aal=aal2' for a second factor or 'is_anonymous=false'. If the claim is a list or " +
+			"has scopes, = asks that it contains the value, and != that it does not. A token without the claim meets neither.\n\n" +
 			"With --spaces, users can share the prefix space/ID/ of the --shared and --authored tables; see 'kvnode space'. Create the " +
 			"table for the members with 'kvnode table create TABLE --consistency strong'.\n\n" +
 			"A new issuer refuses tokens with the claim cnf, because nodes check no proof of possession. Its entry says so in a comment.",
 		Flags: []cli.Flag{
 			usersFileFlag(),
 			&cli.StringFlag{Name: "issuer", Usage: "the `URL` in the claim iss of the provider's tokens"},
-			&cli.StringFlag{Name: "audience", Usage: "the `NAME` that the claim aud must contain"},
+			shell.RepeatedFlag("audience", "a `NAME` that the claim aud must contain; if you give several, one is enough"),
 			&cli.StringFlag{Name: "audience-claim", Usage: "the `CLAIM` that has the audience in tokens without aud: azp or client_id"},
 			&cli.BoolFlag{Name: "refuse-bound-tokens", Usage: "refuse tokens with the claim cnf by a field instead of a comment; with =false, accept them"},
+			shell.RepeatedFlag("require", "accept only tokens with this `CLAIM=VALUE` or CLAIM!=VALUE; with --replace, 'none' removes all"),
 			&cli.StringFlag{Name: "keys", Usage: "`URL` or file of the provider's JSON Web Key Set"},
 			&cli.StringFlag{Name: "secret-file", Usage: "`FILE` with the secret of a provider that signs with HS256"},
 			&cli.BoolFlag{Name: "dev", Usage: "use no provider: create a key pair beside the users file, for 'kvnode user issuer sign'"},
@@ -66,7 +69,7 @@ func (sh *commands) addIssuerCommand() *cli.Command {
 			&cli.StringSliceFlag{Name: "authored", Usage: "a `TABLE` in which all members of a space write only their own keys, such as comments or attachments"},
 			&cli.StringSliceFlag{Name: "new-accounts", Usage: "give new accounts a fixed share of the room, or another age, with `SETTINGS` such as percent=25,age=7d"},
 			&cli.StringSliceFlag{Name: "table-limits", Usage: "bound what users write to one table, with `TABLE:SETTINGS` such as presence:value_bytes=16KiB,stored_bytes=1MiB,ttl=90s"},
-			&cli.BoolFlag{Name: "replace", Usage: "replace an issuer of this name, and keep its limits and whether it refuses bound tokens"},
+			&cli.BoolFlag{Name: "replace", Usage: "replace an issuer of this name, and keep its limits, its requirements and whether it refuses bound tokens"},
 		},
 	}, "kvnode user issuer add trial --dev --write 'notes:user/{sub}/' --users users.yaml",
 		"kvnode user issuer add app --issuer https://login.example.com --audience kvnode --write 'notes:user/{sub}/' --users users.yaml")
@@ -123,10 +126,13 @@ func issuerOf(c *cli.Context, dir string) (*access.Issuer, error) {
 		return nil, err
 	}
 	i := &access.Issuer{
-		Name: args[0], Issuer: c.String("issuer"), Audience: c.String("audience"), Read: c.StringSlice("read"), Write: c.StringSlice("write"),
+		Name: args[0], Issuer: c.String("issuer"), Audiences: shell.RepeatedValues(c, "audience"), Read: c.StringSlice("read"), Write: c.StringSlice("write"),
 		Keys: relativeTo(dir, c.String("keys")), Secret: relativeTo(dir, c.String("secret-file")),
 		AudienceClaim: c.String("audience-claim"), RefuseBoundTokens: c.Bool("refuse-bound-tokens"),
 		Spaces: c.String("spaces"), Shared: c.StringSlice("shared"), Authored: c.StringSlice("authored"),
+	}
+	if required := shell.RepeatedValues(c, "require"); !slices.Equal(required, []string{"none"}) {
+		i.Require = required
 	}
 	switch {
 	case len(i.Read)+len(i.Write)+len(i.Shared)+len(i.Authored) == 0 && i.Spaces == "":
@@ -134,8 +140,11 @@ func issuerOf(c *cli.Context, dir string) (*access.Issuer, error) {
 	case c.Bool("dev") && i.Keys+i.Secret != "":
 		return nil, shell.Usagef("--dev creates its own keys: leave out --keys and --secret-file")
 	case c.Bool("dev"):
-		i.Issuer, i.Audience, i.Keys = cmp.Or(i.Issuer, "urn:kvnode:"+i.Name), cmp.Or(i.Audience, "kvnode"), i.Name+keySetSuffix
-	case i.Issuer == "" || i.Audience == "":
+		i.Issuer, i.Keys = cmp.Or(i.Issuer, "urn:kvnode:"+i.Name), i.Name+keySetSuffix
+		if len(i.Audiences) == 0 {
+			i.Audiences = access.Audiences{"kvnode"}
+		}
+	case i.Issuer == "" || len(i.Audiences) == 0:
 		return nil, shell.Usagef("give --issuer and --audience as they are in the claims iss and aud of the provider's tokens, or --dev")
 	}
 	if err := i.Check(); err != nil {
@@ -193,10 +202,13 @@ func putIssuer(c *cli.Context, f *access.File, i *access.Issuer) error {
 	case !c.Bool("replace"):
 		return cli.Exit(fmt.Sprintf("the issuer %s already exists: edit the file, or add --replace and repeat all rights that it should keep", i.Name), rest.ExitConflict)
 	default:
-		old.Issuer, old.Audience, old.Keys, old.Secret, old.Read, old.Write = i.Issuer, i.Audience, i.Keys, i.Secret, i.Read, i.Write
+		old.Issuer, old.Audiences, old.Keys, old.Secret, old.Read, old.Write = i.Issuer, i.Audiences, i.Keys, i.Secret, i.Read, i.Write
 		old.Spaces, old.Shared, old.Authored = i.Spaces, i.Shared, i.Authored
 		old.AudienceClaim = i.AudienceClaim
 		old.RefuseBoundTokens = i.RefuseBoundTokens
+		if c.IsSet("require") { // whoever only adds a right must not let in users without a second factor
+			old.Require = i.Require
+		}
 	}
 	return applyPolicyFlags(c, f.Issuer(i.Name))
 }
@@ -245,6 +257,9 @@ type issuerJSON struct {
 
 	AudienceClaim     string `json:"audience_claim,omitempty"`
 	RefuseBoundTokens bool   `json:"refuse_bound_tokens,omitempty"`
+	// Audiences is set if there are several. Audience is then the first.
+	Audiences []string `json:"audiences,omitempty"`
+	Require   []string `json:"require,omitempty"`
 }
 
 func (sh *commands) listIssuers(c *cli.Context) error {
@@ -258,16 +273,19 @@ func (sh *commands) listIssuers(c *cli.Context) error {
 	issuers := make([]issuerJSON, len(f.Issuers))
 	for n, i := range f.Issuers {
 		issuers[n] = issuerJSON{
-			Name: i.Name, Issuer: i.Issuer, Audience: i.Audience, Keys: i.Keys, Secret: i.Secret, Read: i.Read, Write: i.Write,
+			Name: i.Name, Issuer: i.Issuer, Audience: i.Audiences[0], Require: i.Require, Keys: i.Keys, Secret: i.Secret, Read: i.Read, Write: i.Write,
 			AudienceClaim: i.AudienceClaim, RefuseBoundTokens: i.RefusesBoundTokens(), Spaces: i.Spaces, Shared: i.Shared, Authored: i.Authored,
+		}
+		if len(i.Audiences) > 1 {
+			issuers[n].Audiences = i.Audiences
 		}
 	}
 	list := func(grants []string) string { return shell.OrDash(shell.Printable(strings.Join(grants, ","))) }
 	return sh.Show(c, issuers, func(w *shell.TableWriter) {
-		w.Row("NAME", "ISSUER", "AUDIENCE", "KEYS", "READ", "WRITE", "SPACES")
-		for _, i := range issuers {
-			w.Row(i.Name, shell.Printable(i.Issuer), shell.Printable(i.Audience), shell.Printable(cmp.Or(i.Keys, i.Secret, "discovery")), list(i.Read), list(i.Write),
-				list(slices.Concat(i.Shared, i.Authored)))
+		w.Row("NAME", "ISSUER", "AUDIENCE", "KEYS", "READ", "WRITE", "SPACES", "REQUIRE")
+		for _, i := range f.Issuers {
+			w.Row(i.Name, shell.Printable(i.Issuer), list(i.Audiences), shell.Printable(cmp.Or(i.Keys, i.Secret, "discovery")), list(i.Read), list(i.Write),
+				list(slices.Concat(i.Shared, i.Authored)), list(i.Require))
 		}
 	})
 }

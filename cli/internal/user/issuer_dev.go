@@ -106,7 +106,7 @@ func (sh *commands) sign(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	claims.Issuer, claims.Audience = i.Issuer, i.Audience
+	claims.Issuer, claims.Audience = i.Issuer, i.Audiences[0]
 	token, err := key.Sign(claims)
 	if err != nil {
 		return err

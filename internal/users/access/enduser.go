@@ -23,6 +23,7 @@ import (
 var (
 	errExpired    = refuseToken(issuer.ErrExpired)
 	errBoundToken = errors.New("the token is bound to a key by its claim cnf, which the node cannot check: ask the provider for a bearer token")
+	errPending    = errors.New("the login is not complete, as the token's claim sts says: finish it at the identity provider, and get a new token")
 )
 
 func refuseToken(why error) error { return fmt.Errorf("%w: %w", ErrUnauthenticated, why) }
@@ -107,11 +108,11 @@ func (s *userSet) providerOf(t *issuer.Token) (*provider, error) {
 	for _, p := range s.providers {
 		switch {
 		case p.Issuer.Issuer == t.Issuer:
-			if err = t.CheckAudience(p.Audience, p.AudienceClaim); err != nil {
+			if err = t.CheckAudience(p.Audiences, p.AudienceClaim); err != nil {
 				continue
 			}
-			if t.IsBound() && p.RefusesBoundTokens() {
-				return nil, errBoundToken
+			if err := p.checkClaims(t); err != nil {
+				return nil, err
 			}
 			return p, nil
 		case strings.TrimSuffix(p.Issuer.Issuer, "/") == strings.TrimSuffix(t.Issuer, "/"):
@@ -119,6 +120,26 @@ func (s *userSet) providerOf(t *issuer.Token) (*provider, error) {
 		}
 	}
 	return nil, err
+}
+
+// checkClaims refuses a token that is meant for this issuer, but must not log anybody in.
+func (p *provider) checkClaims(t *issuer.Token) error {
+	switch {
+	case t.IsBound() && p.RefusesBoundTokens():
+		return errBoundToken
+	case t.IsPending():
+		return errPending
+	}
+	for _, text := range p.Require {
+		requirement, err := issuer.ParseRequirement(text)
+		if err != nil {
+			return err
+		}
+		if err := requirement.Check(t); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (p *provider) nameOf(t *issuer.Token) string { return p.Name + ":" + t.Subject }
@@ -130,7 +151,7 @@ func (p *provider) grant(t *issuer.Token) *account {
 	if p.spaces != nil {
 		a.id = spaces.AccountOfUser(a.Name)
 		a.issuedAt, _ = strconv.ParseInt(cmp.Or(t.Values("iat")...), 10, 64)
-		a.displayName = cmp.Or(slices.Concat(t.Values("name"), t.Values("preferred_username"))...)
+		a.displayName = t.DisplayName()
 	}
 	for role, templates := range map[Role][]issuer.Template{Read: p.read, Write: p.write} {
 		for _, template := range templates {

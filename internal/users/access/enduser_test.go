@@ -186,6 +186,92 @@ func TestAnIssuerCanAcceptTokensWithoutAnAudience(t *testing.T) {
 	}
 }
 
+func TestAPendingSessionIsRefused(t *testing.T) {
+	t.Parallel()
+	app := newApplication(t, "write: [t]")
+	_, err := app.login(t, "anna", map[string]any{"sts": "pending"})
+	require.ErrorIs(t, err, access.ErrUnauthenticated)
+	require.ErrorContains(t, err, "the login is not complete")
+	_, err = app.login(t, "anna", map[string]any{"sts": "active"})
+	require.NoError(t, err)
+}
+
+func TestAnIssuerCanRequireClaims(t *testing.T) {
+	t.Parallel()
+	type claims = map[string]any
+	for requirements, tokens := range map[string]struct{ accepted, refused []claims }{
+		"aal=aal2": {[]claims{{"aal": "aal2"}}, []claims{{"aal": "aal1"}, {"aal": "aal1 aal2"}, {"aal": nil}, {}}},
+		"aal=aal2, is_anonymous=false": {
+			[]claims{{"aal": "aal2", "is_anonymous": false}},
+			[]claims{{"aal": "aal2", "is_anonymous": true}, {"aal": "aal1", "is_anonymous": false}, {"aal": "aal2"}},
+		},
+		"'firebase.sign_in_provider!=anonymous'": {
+			[]claims{{"firebase": claims{"sign_in_provider": "password"}}},
+			[]claims{{"firebase": claims{"sign_in_provider": "anonymous"}}, {"firebase": claims{}}, {}},
+		},
+		"amr=mfa": {[]claims{{"amr": []string{"pwd", "mfa"}}}, []claims{{"amr": []string{"pwd"}}, {"amr": []string{}}}},
+		"'amr!=anonymous'": {
+			[]claims{{"amr": []string{"pwd"}}, {"amr": []string{}}},
+			[]claims{{"amr": []string{"pwd", "anonymous"}}, {"amr": []claims{{"method": "anonymous"}}}},
+		},
+		"scp=data": {[]claims{{"scp": "profile data"}}, []claims{{"scp": "database"}, {"scp": ""}}},
+		"level=2":  {[]claims{{"level": 2}}, []claims{{"level": 20}, {"level": 2.5}}},
+	} {
+		app := newApplication(t, "write: [t], require: ["+requirements+"]")
+		for _, token := range tokens.accepted {
+			_, err := app.login(t, "anna", token)
+			require.NoError(t, err, "%s: %v", requirements, token)
+		}
+		for _, token := range tokens.refused {
+			_, err := app.login(t, "anna", token)
+			require.ErrorIs(t, err, access.ErrUnauthenticated, "%s: %v", requirements, token)
+		}
+	}
+	for _, wrong := range []string{"", "aal", "aal=", "=aal2", "!=x", "role != guest", "role!= guest", "role!==guest", "{role}!=guest"} {
+		_, err := access.Parse([]byte(onlyAdmin + issuertest.New(t).Section("write: [t], require: ['"+wrong+"']")))
+		require.ErrorContains(t, err, "bad requirement", wrong)
+	}
+}
+
+func TestANewRequirementEndsTheSessionsThatFailIt(t *testing.T) {
+	t.Parallel()
+	app := newApplication(t, "write: [t]")
+	token, before := access.Credentials{Token: app.Token(t, "anna", map[string]any{"aal": "aal1"})}, app.guard.Fingerprint()
+	user, err := app.guard.Login(t.Context(), token)
+	require.NoError(t, err)
+	var lost error
+	defer user.OnLoss(writing("k"), func(why error) { lost = why })()
+	app.reload(t, app.Section("write: [t], require: [aal=aal2]"))
+	require.ErrorIs(t, lost, access.ErrUnauthenticated)
+	_, err = app.guard.Login(t.Context(), token)
+	require.ErrorContains(t, err, `claim aal lacks the value "aal2"`)
+	require.NotEqual(t, before, app.guard.Fingerprint())
+}
+
+func TestAnIssuerCanAcceptSeveralAudiences(t *testing.T) {
+	t.Parallel()
+	app := newApplication(t, "write: [t]")
+	withAudience := func(audience string) string {
+		return strings.Replace(app.Section("write: [t], audience_claim: azp"), "audience: kvnode", "audience: "+audience, 1)
+	}
+	app.reload(t, withAudience("[web, phone]"))
+	for _, claims := range []map[string]any{{"aud": "web"}, {"aud": []string{"other", "phone"}}, {"aud": nil, "azp": "phone"}} {
+		user, err := app.login(t, "anna", claims)
+		require.NoError(t, err)
+		require.Equal(t, "app:anna", user.Name())
+	}
+	_, err := app.login(t, "anna", map[string]any{"aud": "web,phone"})
+	require.ErrorIs(t, err, access.ErrUnauthenticated)
+
+	for _, wrong := range []string{"[]", "[web, '']"} {
+		_, err = access.Parse([]byte(onlyAdmin + withAudience(wrong)))
+		require.ErrorContains(t, err, "the audience is missing")
+	}
+	second := strings.Replace(withAudience("phone"), "issuers:\n- {name: app", "- {name: second", 1)
+	_, err = access.Parse([]byte(onlyAdmin + withAudience("[web, phone]") + second))
+	require.ErrorContains(t, err, "accept the same tokens")
+}
+
 func TestAGrantCanTakeTheNamesInAnObject(t *testing.T) {
 	t.Parallel()
 	const roles = "urn:zitadel:iam:org:project:roles"

@@ -93,7 +93,7 @@ func (f *File) Fingerprint() string {
 	}
 	for _, i := range f.Issuers {
 		l := i.Limits.withDefaults()
-		lines = append(lines, fmt.Sprintf("issuer %q %q %q %q %q %q %q {%d %d %d %d %s %s %s %s}", i.Name, i.Issuer, i.Audience, i.Keys, i.Secret,
+		lines = append(lines, fmt.Sprintf("issuer %q %q %q %q %q %q %q {%d %d %d %d %s %s %s %s}", i.Name, i.Issuer, strings.Join(set(i.Audiences), "\n"), i.Keys, i.Secret,
 			set(i.Read), set(i.Write), l.RequestsPerSecond, l.Streams, l.NewDevicesPerDay, l.CPUPercent,
 			l.ValueBytes, l.StoredBytes, l.ContentValueBytes, l.ContentStoredBytes))
 		if i.Spaces != "" {
@@ -106,6 +106,9 @@ func (f *File) Fingerprint() string {
 				age = p.NewAccounts.Period()
 			}
 			lines = append(lines, fmt.Sprintf("signup %q %d %d %v %q", i.Name, p.NewAccounts.Percent, age, p.Tables, set(p.Blocked)))
+		}
+		if len(i.Require) > 0 {
+			lines = append(lines, fmt.Sprintf("require %q %q", i.Name, set(i.Require)))
 		}
 		if i.AudienceClaim != "" || i.RefuseBoundTokens { // other files must have the same fingerprint as in 0.2.0
 			lines = append(lines, fmt.Sprintf("tokens %q %q %t", i.Name, i.AudienceClaim, i.RefuseBoundTokens))

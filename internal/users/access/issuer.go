@@ -17,14 +17,16 @@ import (
 // is that of the issuer, a colon, and the token's subject.
 type Issuer struct {
 	Name string `yaml:"name"`
-	// Issuer must equal a token's claim "iss", and Audience must be in its claim "aud".
-	Issuer   string `yaml:"issuer"`
-	Audience string `yaml:"audience"`
+	// Issuer must equal a token's claim "iss", and one of Audiences must be in its claim "aud".
+	Issuer    string    `yaml:"issuer"`
+	Audiences Audiences `yaml:"audience"`
 	// AudienceClaim is "azp" or "client_id". That claim then stands in for "aud" in a token that has none.
 	AudienceClaim string `yaml:"audience_claim,omitempty"`
 	// RefuseBoundTokens refuses tokens with the claim "cnf". A node checks no proof of possession, so without this
 	// it accepts such a token from whoever has stolen it.
 	RefuseBoundTokens bool `yaml:"refuse_bound_tokens,omitempty"`
+	// Require lists conditions that a token must all meet, such as "aal=aal2"; see [issuer.Requirement]. Release 0.4.0 refuses this field.
+	Require []string `yaml:"require,omitempty"`
 	// Keys is the URL or file of a JSON Web Key Set, and Secret the file of a shared secret for HS256. Files
 	// are relative to the users file. If both are empty, the keys are found by OpenID Connect discovery.
 	Keys   string `yaml:"keys,omitempty"`
@@ -113,7 +115,7 @@ func (i *Issuer) Check() error {
 		return errBadIssuerName
 	case i.Issuer == "":
 		return errors.New("the issuer is missing: give the claim iss of the provider's tokens")
-	case i.Audience == "":
+	case len(i.Audiences) == 0 || slices.Contains(i.Audiences, ""):
 		return errors.New("the audience is missing: give the claim aud of the provider's tokens for this application")
 	case i.AudienceClaim != "" && !slices.Contains(issuer.AudienceClaims(), i.AudienceClaim):
 		return errors.New("bad audience claim: give azp or client_id, or leave it out if the tokens have the claim aud")
@@ -123,7 +125,17 @@ func (i *Issuer) Check() error {
 			return err
 		}
 	}
+	for _, text := range i.Require {
+		if err := checkRequirement(text); err != nil {
+			return err
+		}
+	}
 	return cmp.Or(i.checkSpaces(), i.checkPolicy(), i.location("").Check())
+}
+
+func checkRequirement(text string) error {
+	_, err := issuer.ParseRequirement(text)
+	return err
 }
 
 var errBadIssuerName = errors.New("bad issuer name: use 1 to 64 letters, digits, '-', '_', '.' or '@', starting with a letter or digit")
@@ -176,7 +188,7 @@ func (f *File) checkIssuers() error {
 			switch {
 			case earlier.Name == i.Name:
 				return fmt.Errorf("two issuers have the name %s: rename one", i.Name)
-			case earlier.Issuer == i.Issuer && earlier.Audience == i.Audience:
+			case earlier.Issuer == i.Issuer && earlier.Audiences.overlap(i.Audiences):
 				return fmt.Errorf("the issuers %s and %s accept the same tokens: put their grants into one entry", earlier.Name, i.Name)
 			}
 		}

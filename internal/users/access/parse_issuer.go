@@ -18,11 +18,13 @@ func (r *reader) issuer(entry ast.Node) *Issuer {
 		case "issuer":
 			i.Issuer = r.text(value)
 		case "audience":
-			i.Audience = r.text(value)
+			i.Audiences = r.audiences(value)
 		case "audience_claim":
 			i.AudienceClaim = r.text(value)
 		case "refuse_bound_tokens":
 			i.RefuseBoundTokens = r.boolean(value)
+		case "require":
+			i.Require = r.texts(value, checkRequirement)
 		case "keys":
 			i.Keys = r.text(value)
 		case "secret":
@@ -46,12 +48,19 @@ func (r *reader) issuer(entry ast.Node) *Issuer {
 		case "blocked":
 			i.policy.Blocked = r.texts(value)
 		default:
-			r.check(field.Key, errors.New("unknown field; known here: name, issuer, audience, audience_claim, refuse_bound_tokens, keys, secret, read, write, "+
+			r.check(field.Key, errors.New("unknown field; known here: name, issuer, audience, audience_claim, refuse_bound_tokens, require, keys, secret, read, write, "+
 				"spaces, shared, authored, limits, new_accounts, table_limits, blocked"))
 		}
 	}
 	r.check(entry, i.Check())
 	return i
+}
+
+func (r *reader) audiences(node ast.Node) Audiences {
+	if _, isList := node.(*ast.SequenceNode); isList {
+		return r.texts(node)
+	}
+	return Audiences{r.text(node)}
 }
 
 // limitFields returns the fields of l by their names in the file.

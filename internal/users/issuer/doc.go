@@ -6,7 +6,7 @@
 //  1. [ParseToken] decodes a token without trusting it, so that its claim "iss" can select the issuer.
 //  2. That issuer's [Source] verifies the signature with its [KeySet]. The token only hints at the key:
 //     the key decides the algorithm, and a key or URL inside the token is never used (RFC 8725, section 3).
-//     [Token.CheckTime] and [Token.CheckAudience] then check the registered claims.
+//     [Token.CheckTime] and [Token.CheckAudience] then check the registered claims, and each [Requirement] one more.
 //  3. Each [Template] of the issuer is expanded with the claims.
 //
 // The templates keep users apart. A claim is percent-encoded, and is followed by a character that the

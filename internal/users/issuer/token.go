@@ -130,18 +130,18 @@ func timeOf(claim any) (time.Time, bool) {
 // AudienceClaims returns the claims that can stand in for "aud". They name the application that got the token.
 func AudienceClaims() []string { return []string{"azp", "client_id"} }
 
-// CheckAudience returns an error unless the token names an audience. fallback is one of AudienceClaims, or empty.
+// CheckAudience returns an error unless the token names one of the audiences. fallback is one of AudienceClaims, or empty.
 // It counts only in a token without "aud", because the same application may also get tokens for other services.
-func (t *Token) CheckAudience(audience, fallback string) error {
+func (t *Token) CheckAudience(audiences []string, fallback string) error {
 	named, lacksAudience := t.Audience, t.claims["aud"] == nil
 	if lacksAudience && fallback != "" {
 		named = t.Values(fallback)
 	}
 	switch {
-	case slices.Contains(named, audience):
+	case slices.ContainsFunc(audiences, func(audience string) bool { return slices.Contains(named, audience) }):
 		return nil
 	case len(named) > 0:
-		return fmt.Errorf("the token is for the audience %.200q: ask the provider for one for %q", strings.Join(named, ", "), audience)
+		return fmt.Errorf("the token is for the audience %.200q: ask the provider for one for %q", strings.Join(named, ", "), audiences[0])
 	}
 	for _, claim := range AudienceClaims() {
 		if values := t.Values(claim); lacksAudience && len(values) > 0 {
@@ -154,6 +154,21 @@ func (t *Token) CheckAudience(audience, fallback string) error {
 
 // IsBound reports whether the token is meant to be valid only with the proof of a key (RFC 7800), as with DPoP.
 func (t *Token) IsBound() bool { return t.claims["cnf"] != nil }
+
+// IsPending reports whether the provider says that the login is not complete. Clerk issues such tokens while the user
+// still has to set up a second factor, replace a compromised password or choose an organization.
+func (t *Token) IsPending() bool { return t.claims["sts"] == "pending" }
+
+// DisplayName returns the name under which other people may see the user, or "". It never falls back to the claim "email".
+func (t *Token) DisplayName() string {
+	// Supabase keeps the name in user_metadata, and an access token of Cognito has only the username.
+	for _, claim := range []string{"name", "user_metadata.full_name", "user_metadata.name", "preferred_username", "username"} {
+		if names := t.Values(claim); len(names) > 0 {
+			return names[0]
+		}
+	}
+	return ""
+}
 
 // CheckTime returns an error unless the token is valid now.
 func (t *Token) CheckTime(now time.Time) error {
@@ -170,20 +185,22 @@ func (t *Token) CheckTime(now time.Time) error {
 // are left out. A name may lead into nested objects, as "app_metadata.teams" does, and may end in ".*" for the
 // names of an object's members.
 func (t *Token) Values(name string) []string {
-	claim := find(t.claims, name)
-	list, isList := claim.([]any)
-	if !isList {
-		list = []any{claim}
-	}
 	var values []string
 	isListed := map[string]bool{}
-	for _, item := range list {
+	for _, item := range listOf(find(t.claims, name)) {
 		if value := scalarOf(item); value != "" && !isListed[value] {
 			isListed[value] = true
 			values = append(values, value)
 		}
 	}
 	return values
+}
+
+func listOf(claim any) []any {
+	if list, ok := claim.([]any); ok {
+		return list
+	}
+	return []any{claim}
 }
 
 // find prefers the longest member name, because names that are URLs contain dots themselves:
