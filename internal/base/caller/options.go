@@ -18,6 +18,8 @@ type WriteOptions struct {
 	IsErasure bool
 	// Recovers is nil, or the *lost.Entry that a conditional put brings back.
 	Recovers LostEntry
+	// AnnouncedBytes is the size of a streamed value according to its client, or 0 if that is unknown.
+	AnnouncedBytes int64
 }
 
 // IsSave reports whether the write is a save.

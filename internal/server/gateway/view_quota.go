@@ -21,7 +21,6 @@ import (
 
 	"github.com/kvnode/kvnode/internal/base/caller"
 	"github.com/kvnode/kvnode/internal/model/push"
-	"github.com/kvnode/kvnode/internal/model/ref"
 	"github.com/kvnode/kvnode/internal/model/valueio"
 	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/internal/users/quota"
@@ -101,6 +100,8 @@ type plannedWrite struct {
 	counted  quota.Table
 	pending  quota.Size
 	reserved int64
+	// upload is nil unless the value is streamed into a table that is counted.
+	upload *quota.Upload
 	// isOfNewAccount says that the limits of new accounts apply to the write. newAccounts is nil unless they have a fixed share.
 	isOfNewAccount bool
 	newAccounts    *signup.Total
@@ -473,22 +474,32 @@ func (g *Gateway) isInEngine(ctx context.Context, table string) bool {
 	return isPlain
 }
 
-// putFromLimited admits a streamed value as it arrives.
+// putFromLimited refuses a value that is announced as too large before any of it is stored, and admits others as they arrive.
 func (v View) putFromLimited(ctx context.Context, table, key string, value io.Reader, o kv.WriteOptions) (kv.Written, error) {
 	p, err := v.planWrites(1)
 	if err != nil {
 		return kv.Written{}, err
 	}
 	_, o = v.limitLifetimes(ctx, table, nil, o)
-	w, err := p.add(ctx, plannedWrite{table: table, key: key, hasLimitedTTL: true})
+	w, err := p.add(ctx, plannedWrite{table: table, key: key, size: o.Internal.AnnouncedBytes, hasLimitedTTL: true})
 	if err != nil {
 		return kv.Written{}, err
+	}
+	// Only the bytes that arrive are reserved, so that a client cannot hold room by announcing them.
+	if err := p.grow(ctx, w, 0); err != nil {
+		p.abandon()
+		return kv.Written{}, err
+	}
+	if w.counted != nil {
+		w.upload = w.counted.Ledger().BeginUpload()
 	}
 	limited := readerFunc(func(buffer []byte) (int, error) {
 		n, err := value.Read(buffer)
 		if refusal := p.grow(ctx, w, w.size+int64(n)); refusal != nil {
-			w.size -= w.size % ref.ChunkBytes // only whole chunks have been stored
 			return 0, refusal
+		}
+		if w.upload != nil {
+			w.upload.Add(buffer[:n], errors.Is(err, io.EOF))
 		}
 		return n, err
 	})

@@ -137,7 +137,12 @@ func retainedError(w *plannedWrite, limit access.Size, kind string) error {
 func (w *plannedWrite) chargeFailedUpload(err error) {
 	hasFailed := err != nil && !errors.Is(err, kv.ErrNotAcknowledged)
 	hasChunks := w.isContent && w.size > 0
-	if hasFailed && hasChunks {
+	if !hasFailed || !hasChunks {
+		return
+	}
+	if w.upload != nil {
+		w.upload.Fail(w.key, time.Now())
+	} else {
 		w.counted.Ledger().AddGarbage(w.key, quota.ChunkBytes(w.size), time.Now())
 	}
 }

@@ -62,6 +62,7 @@ func (s *Server) putStream(w *responseWriter, r *http.Request) error {
 	key := strings.Clone(keyOf(r))
 	return s.putTyped(w, r, key, func(ctx context.Context, mediaType string, o kv.WriteOptions) (kv.Written, error) {
 		o.ContentType = mediaType
+		o.Internal.AnnouncedBytes = max(r.ContentLength, 0)
 		return w.store().PutFrom(ctx, r.PathValue("table"), key, body, o)
 	})
 }

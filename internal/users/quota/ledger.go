@@ -1,6 +1,7 @@
 package quota
 
 import (
+	"hash/maphash"
 	"slices"
 	"strings"
 	"sync"
@@ -44,11 +45,15 @@ func ChunkBytes(valueBytes int64) int64 { return max(valueBytes, 4<<10) }
 // is safe for concurrent use.
 type Ledger struct {
 	grants []Grant
+	// seed keeps users from making different chunks with the same hash.
+	seed maphash.Seed
 
 	mu       sync.Mutex // guards the fields below; taken after a partition's lock
 	accounts map[string]*account
 	garbage  map[string][]batch // by prefix, oldest first
-	bytes    int64
+	// leftovers has the chunks of failed uploads, by prefix and hash.
+	leftovers map[string]map[uint64]leftover
+	bytes     int64
 	// dating is when StartDating was called. hasUndated says that the ledger had accounts then.
 	dating     time.Time
 	hasUndated bool
@@ -71,7 +76,10 @@ type batch struct {
 
 // NewLedger returns an empty ledger for a table with these grants.
 func NewLedger(grants []Grant) *Ledger {
-	return &Ledger{grants: grants, accounts: map[string]*account{}, garbage: map[string][]batch{}}
+	return &Ledger{
+		grants: grants, seed: maphash.MakeSeed(),
+		accounts: map[string]*account{}, garbage: map[string][]batch{}, leftovers: map[string]map[uint64]leftover{},
+	}
 }
 
 // Counts reports whether the ledger has the prefixes of these grants. A nil ledger has none.
@@ -144,6 +152,7 @@ func (l *Ledger) AddGarbage(key string, bytes int64, now time.Time) {
 func (l *Ledger) ReleaseGarbage(before time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.releaseLeftoversLocked(before)
 	for prefix, batches := range l.garbage {
 		for ; len(batches) > 0 && batches[0].time.Before(before); batches = batches[1:] {
 			l.addLocked(prefix, Size{Retained: -batches[0].bytes, Chunks: -batches[0].bytes})

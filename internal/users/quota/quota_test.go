@@ -1,6 +1,7 @@
 package quota_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -42,6 +43,29 @@ func TestGarbageCountsUntilACollectionHasBegunAfterIt(t *testing.T) {
 	l.ReleaseGarbage(time.Unix(600, 0))
 	require.Equal(t, quota.Size{Retained: 90, Chunks: 90}, l.Size("anna/"))
 	l.ReleaseGarbage(time.Unix(6000, 0))
+	require.Zero(t, l.Bytes())
+}
+
+func TestTheChunksOfFailedUploadsCountOnce(t *testing.T) {
+	l := quota.NewLedger(rulesOf(t, "t:{sub}/").Grants)
+	fail := func(value []byte, isComplete bool, second int64) int64 {
+		u := l.BeginUpload()
+		for piece := range slices.Chunk(value, 70_000+int(second)) {
+			u.Add(piece, false)
+		}
+		u.Add(nil, isComplete)
+		u.Fail("anna/photo", time.Unix(second, 0))
+		return l.Size("anna/").Retained
+	}
+	photo := make([]byte, 3<<20+5000)
+	require.EqualValues(t, 0, fail(photo[:500_000], false, 1))
+	require.EqualValues(t, 2<<20, fail(photo[:2500_000], false, 2))
+	require.EqualValues(t, len(photo), fail(photo, true, 3))
+	require.EqualValues(t, len(photo), fail(photo[:1<<20], false, 10))
+	require.EqualValues(t, len(photo)+4096, fail([]byte("another"), true, 4))
+	l.ReleaseGarbage(time.Unix(5, 0))
+	require.Equal(t, quota.Size{Retained: 1 << 20, Chunks: 1 << 20}, l.Size("anna/"))
+	l.ReleaseGarbage(time.Unix(11, 0))
 	require.Zero(t, l.Bytes())
 }
 
