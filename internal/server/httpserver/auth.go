@@ -45,6 +45,9 @@ func (s *Server) authorize(w *responseWriter, r *http.Request, rt route) error {
 	} else { // a proxy's connection should not close whenever the token of its last request expires
 		w.conn.bindToUser(w.user)
 	}
+	if w.user.IsEndUser() && rt.isTransfer(r) {
+		w.user = w.user.ForTransfer()
+	}
 	defer w.user.OnLoss(right, func(why error) {
 		cancel(why)
 		w.conn.end()
@@ -66,6 +69,19 @@ func (s *Server) authorize(w *responseWriter, r *http.Request, rt route) error {
 		return why
 	}
 	return err
+}
+
+// isTransfer reports whether a request only uploads or downloads one value. By holding back the end of a body, a
+// client must not be able to read a value that is written after its token has expired.
+func (rt route) isTransfer(r *http.Request) bool {
+	switch {
+	case !rt.transfersValue:
+		return false
+	case r.Method == http.MethodPut:
+		return !hasParam(r, "previous")
+	default:
+		return r.ContentLength == 0
+	}
 }
 
 // hasLoginOfItsOwn reports whether a request is from a page that logs in by itself. A challenge for a password would make

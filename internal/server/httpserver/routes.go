@@ -39,6 +39,8 @@ type route struct {
 	// retriable routes honor Kvnode-Retry, and takesBase routes Kvnode-Base-Length. Other writes
 	// refuse them.
 	retriable, takesBase bool
+	// transfersValue routes get or put one value, which may take longer than an end user's token lasts.
+	transfersValue bool
 	// readOnly routes change nothing. It is implied for GET.
 	readOnly bool
 	// noBody routes refuse a body. It is implied for GET and DELETE.
@@ -180,8 +182,11 @@ func (s *Server) register() {
 
 func (s *Server) registerKey(path string, query ...string) {
 	write := append([]string{"ack", "previous", httpwire.ParamAllowUnresolved}, query...)
-	s.on("GET "+path, gateway.Get, route{handle: s.getKey, query: append(readParams("siblings", httpwire.ParamSibling), query...)})
-	s.on("PUT "+path, gateway.Put, route{handle: s.putKey, query: append([]string{"ttl", "expires", httpwire.ParamContentType, httpwire.ParamPatch}, write...), conditional: true, takesBase: true})
+	s.on("GET "+path, gateway.Get, route{handle: s.getKey, query: append(readParams("siblings", httpwire.ParamSibling), query...), transfersValue: true})
+	s.on("PUT "+path, gateway.Put, route{
+		handle: s.putKey, query: append([]string{"ttl", "expires", httpwire.ParamContentType, httpwire.ParamPatch}, write...),
+		conditional: true, takesBase: true, transfersValue: true,
+	})
 	s.on("DELETE "+path, gateway.Delete, route{handle: s.deleteKey, query: append([]string{"value"}, write...), conditional: true, takesBase: true})
 }
 

@@ -46,7 +46,7 @@ type derivedRights struct {
 
 // byIssuer logs an end user in.
 func (g *Guard) byIssuer(ctx context.Context, users *userSet, text string) (Session, error) {
-	if u := g.tokens.get(text); u != nil {
+	if u := g.tokens.get(text); u != nil && !u.hasExpired() {
 		if a := u.account(users); a != nil {
 			a.spaces.AwaitBlocks(ctx)
 			return Session{guard: g, name: u.name, method: byIssuer, endUser: u}, nil
@@ -172,11 +172,8 @@ func (u *endUser) deadline() time.Time { return u.expires.Add(issuer.Tolerance) 
 
 func (u *endUser) hasExpired() bool { return !time.Now().Before(u.deadline()) }
 
-// account returns the token's rights, or nil if it has expired, or if its issuer or key is gone.
+// account returns the token's rights, or nil if its issuer or key is gone. The caller checks its expiry.
 func (u *endUser) account(users *userSet) *account {
-	if u.hasExpired() {
-		return nil
-	}
 	d := u.derived.Load()
 	if d == nil || d.users != users || d.provider != nil && d.keys != d.provider.source.Keys() {
 		d = u.derive(users)

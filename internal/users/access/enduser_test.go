@@ -168,6 +168,27 @@ func TestARightIsLostWhenItsTokenExpires(t *testing.T) {
 	})
 }
 
+func TestATransferEndsThreeHoursAfterItsTokenOrWithItsRight(t *testing.T) {
+	t.Parallel()
+	app := newApplication(t, "write: [t, u]")
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		user, err := app.login(t, "anna", nil)
+		require.NoError(t, err)
+		transfer, lost := user.ForTransfer(), make(chan error, 2)
+		for _, table := range []string{"t", "u"} {
+			defer transfer.OnLoss(access.OnKeys(access.Write, table, "k").WithEndUsers(), func(why error) { lost <- why })()
+		}
+		time.Sleep(2 * time.Hour)
+		require.ErrorContains(t, user.Check(writing("k")), "expired")
+		app.reload(t, app.Section("write: [t]"))
+		require.ErrorIs(t, <-lost, access.ErrForbidden)
+		require.NoError(t, transfer.Check(writing("k")))
+		require.ErrorContains(t, <-lost, "expired")
+		require.Equal(t, 4*time.Hour+time.Minute, time.Since(began))
+	})
+}
+
 func TestAnIssuerCanAcceptTokensWithoutAnAudience(t *testing.T) {
 	t.Parallel()
 	for _, claim := range []string{"azp", "client_id"} {

@@ -199,8 +199,8 @@ func (g *Guard) subscribe(l *subscription) (release func()) {
 	g.subscriptions[l] = struct{}{}
 	g.recheckLocked(l)
 	var expiry *time.Timer
-	if u := l.session.endUser; u != nil {
-		expiry = time.AfterFunc(time.Until(u.deadline()), func() { g.expire(l) })
+	if l.session.IsEndUser() {
+		expiry = time.AfterFunc(time.Until(l.session.deadline()), func() { g.expire(l) })
 	}
 	return func() {
 		stopWatch()

@@ -24,7 +24,12 @@ type Session struct {
 	hash   string // of the password or token, as stored in the file
 	// endUser is nil unless the method is byIssuer.
 	endUser *endUser
+	// grace is how long the session outlasts the token of an end user.
+	grace time.Duration
 }
+
+// transferGrace lets a value of 16 MiB, the default limit, pass at 2 kB a second. That is the least that a browser waits for.
+const transferGrace = 3 * time.Hour
 
 // loginMethod is how a client authenticated.
 type loginMethod int
@@ -51,6 +56,18 @@ func (s Session) Expires() time.Time {
 	}
 	return s.endUser.expires
 }
+
+// ForTransfer returns the session for a request that has begun to send or receive one value. That may take longer than
+// any token lasts, as Clerk's minute does, so the session outlasts its token. It loses its rights in all other ways.
+func (s Session) ForTransfer() Session {
+	s.grace = transferGrace
+	return s
+}
+
+// deadline is when the session of an end user ends.
+func (s Session) deadline() time.Time { return s.endUser.deadline().Add(s.grace) }
+
+func (s Session) hasExpired() bool { return s.endUser != nil && !time.Now().Before(s.deadline()) }
 
 // Limits returns the limits of an end user, with the defaults filled in. Enforcing them is up to the server.
 func (s Session) Limits() Limits {
@@ -101,7 +118,7 @@ func (s Session) Check(right Right) error {
 	}
 	a := s.account()
 	switch {
-	case a == nil && s.IsEndUser() && s.endUser.hasExpired():
+	case a == nil && s.hasExpired():
 		return errExpired
 	case a == nil:
 		return errRevoked
@@ -157,7 +174,7 @@ func (s Session) OnLoss(right Right, lost func(error)) (stop func()) {
 
 // account returns the user's account, or nil if it no longer has this session's credentials.
 func (s Session) account() *account {
-	if s.guard == nil {
+	if s.guard == nil || s.hasExpired() {
 		return nil
 	}
 	if s.endUser != nil {
