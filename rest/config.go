@@ -28,8 +28,8 @@ type ClientConfig struct {
 	// TokenFunc, if set, gives the current access token in place of Token. It is called before each request, also
 	// concurrently, so it should cache the token. If a node refuses one, the client asks again and repeats the request,
 	// unless that streams its body. Watches resume with the next token, and wait two minutes for an identity provider's.
-	// If the function fails, the request fails with [ErrUnauthenticated]. Save and Modify never continue with
-	// the token of another end user.
+	// If the function fails, the request fails with [ErrUnauthenticated], or with [kv.ErrNotReady] after an error of the
+	// network. Save and Modify never continue with the token of another end user.
 	TokenFunc func(context.Context) (string, error)
 	// TLS holds the trusted CAs and the client's certificate. If it is set, host:port means https.
 	// Default: the system's CAs and no certificate.

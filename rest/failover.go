@@ -44,7 +44,7 @@ func (c *Client) sendToAny(ctx context.Context, r request) (*http.Response, erro
 
 // isUnavailable reports whether a node replied that it is out of service and did nothing.
 func isUnavailable(err error) bool {
-	if err == nil || errors.Is(err, kv.ErrIndexBuilding) {
+	if err == nil || errors.Is(err, kv.ErrIndexBuilding) || isTokenError(err) {
 		return false
 	}
 	row := ProblemOf(err).Err

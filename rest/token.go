@@ -8,7 +8,9 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"net"
 	"net/http"
+	"net/url"
 	"strings"
 	"time"
 
@@ -39,7 +41,7 @@ func isMalformedToken(token string) bool {
 	return strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' })
 }
 
-// current returns the function's token, or an error that wraps access.ErrUnauthenticated.
+// current returns the function's token, or a tokenError.
 func (f tokenFunc) current(ctx context.Context) (string, error) {
 	token, err := f(ctx)
 	if err == nil && (token == "" || isMalformedToken(token)) {
@@ -59,7 +61,24 @@ func (e *tokenError) Error() string { return "get the access token: " + e.cause.
 
 func (e *tokenError) Is(target error) bool {
 	isContextError := target == context.Canceled || target == context.DeadlineExceeded
-	return target == access.ErrUnauthenticated || isContextError && errors.Is(e.cause, target)
+	return target == e.kind() || isContextError && errors.Is(e.cause, target)
+}
+
+// kind tells a provider that was not reached from a user who has to log in again. It does not ask for a net.Error,
+// which the failure to open a file is too.
+func (e *tokenError) kind() error {
+	_, isRequest := errors.AsType[*url.Error](e.cause)
+	_, isConnection := errors.AsType[*net.OpError](e.cause)
+	_, isLookup := errors.AsType[*net.DNSError](e.cause)
+	if isRequest || isConnection || isLookup || errors.Is(e.cause, context.DeadlineExceeded) {
+		return kv.ErrNotReady
+	}
+	return access.ErrUnauthenticated
+}
+
+func isTokenError(err error) bool {
+	_, ok := errors.AsType[*tokenError](err)
+	return ok
 }
 
 // needsToken reports whether a request has to go through sendWithToken.
@@ -94,7 +113,7 @@ func (c *Client) tokenFunc() tokenFunc { return c.nodes.all[0].token }
 // mayRenew reports whether a watch that has ended with err may continue with another token.
 func (c *Client) mayRenew(err error) bool {
 	needsOtherToken := errors.Is(err, access.ErrUnauthenticated) && !strings.Contains(err.Error(), signup.BlockedMessage)
-	return c.tokenFunc() != nil && needsOtherToken
+	return c.tokenFunc() != nil && needsOtherToken || isTokenError(err)
 }
 
 // renew calls try until a node accepts the client's token, and returns its last error. It waits only for the token

@@ -2,13 +2,16 @@
 
 import base64
 import json
+import socket
 import threading
 import unittest
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from unittest import mock
+from urllib.error import HTTPError, URLError
 from urllib.parse import parse_qs, urlsplit
 
 import kvnode.asyncio
-from kvnode import AccessError, Client, Grant, UnconfirmedSaveError
+from kvnode import AccessError, Client, Grant, UnavailableError, UnconfirmedSaveError
 
 REFUSAL = {"code": "unauthenticated", "message": "the token has expired"}
 IDENTITY = {"name": "app:anna", "end_user": True, "grants": [{"role": "read", "table": "t", "prefix": "anna/"}]}
@@ -64,6 +67,19 @@ class LoginTest(unittest.IsolatedAsyncioTestCase):
             identity = await client.whoami()
         self.assertEqual((identity.name, identity.grants), ("app:anna", [Grant("read", "t", "anna/")]))
         self.assertEqual(self.requests, [("old", None), ("new", None)])
+
+    def test_provider_that_is_not_reached_is_not_a_logout(self):
+        wrapped = URLError("no route")
+        wrapped.__context__ = socket.gaierror("temporary failure in name resolution")
+        refusal = HTTPError("https://login.example.com/token", 400, "invalid_grant", None, None)
+        for failure, expected in [
+            (wrapped, UnavailableError), (TimeoutError(), UnavailableError), (ConnectionResetError(), UnavailableError),
+            (refusal, AccessError), (FileNotFoundError(), AccessError),
+        ]:
+            token = mock.Mock(side_effect=failure)
+            with self.subTest(failure=failure), self.assertRaises(expected):
+                Client(self.address, token=token).table("t").put("k", "v")
+            self.assertEqual((token.call_count, self.requests), (1, []))
 
     def test_unanswered_save_is_repeated_only_by_its_author(self):
         def jwt(subject, expires):

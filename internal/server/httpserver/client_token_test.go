@@ -3,9 +3,15 @@ package httpserver_test
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io"
 	"iter"
+	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
+	"os"
+	"path/filepath"
 	"sync/atomic"
 	"testing"
 
@@ -38,6 +44,23 @@ func TestARefusedRequestIsRepeatedWithTheNextToken(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "anna", name)
 	require.EqualValues(t, 4, numCalls.Load())
+}
+
+func TestAProviderThatIsNotReachedIsNotALogout(t *testing.T) {
+	t.Parallel()
+	g := newGuarded(t, "write: [t]")
+	_, missingFile := os.Open(filepath.Join(t.TempDir(), "token"))
+	for cause, want := range map[error]error{
+		&url.Error{Op: "Post", Err: io.EOF}:                      kv.ErrNotReady,
+		fmt.Errorf("refresh: %w", &net.DNSError{Err: "timeout"}): kv.ErrNotReady,
+		errors.New("invalid_grant"):                              access.ErrUnauthenticated,
+		missingFile:                                              access.ErrUnauthenticated,
+	} {
+		client := clientWithTokens(t, g, func() (string, error) { return "", cause })
+		_, err := client.Put(t.Context(), "t", []kv.KV{{Key: "k", Value: []byte("new")}})
+		require.Equal(t, want, rest.ProblemOf(err).Err, cause)
+		require.NotErrorIs(t, err, rest.ErrUnreachable) // that write might have been applied
+	}
 }
 
 func TestAnUnansweredSaveIsRepeatedOnlyByItsAuthor(t *testing.T) {

@@ -210,6 +210,8 @@ class _Call:
 
     def blames_node(self, error: KvnodeError) -> bool:
         """Whether later requests should prefer another address."""
+        if error.details.get("lacks_token"):
+            return False
         return isinstance(error, UnavailableError) or error.code in AMBIGUOUS_CODES
 
     def fail_unless_repeatable(self, error: KvnodeError) -> None:
@@ -227,6 +229,8 @@ class _Call:
         sleep(delay)
 
     def _is_repeatable(self, error: KvnodeError) -> bool:
+        if error.details.get("lacks_token"):  # another node would not help
+            return False
         is_temporary = isinstance(error, UnavailableError) or error.code == "outcome_unknown"
         if not is_temporary or self._is_body_spent or self._request.is_urgent or self._request.is_canceled():
             return False

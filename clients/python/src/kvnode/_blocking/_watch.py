@@ -113,11 +113,12 @@ class Watch:
         if self._closed.is_set():
             return
         delay = _RESUME_DELAY_SECONDS
-        if isinstance(error, UnavailableError):
-            self._transport.skip(self._endpoint)
-        elif error.code == "unauthenticated" and self._transport.login.is_renewable:
+        is_refused = error.code == "unauthenticated" and self._transport.login.is_renewable
+        if is_refused or error.details.get("lacks_token"):
             delay = self._login_delay
             self._login_delay = min(2 * delay, _MAX_LOGIN_DELAY_SECONDS)
+        elif isinstance(error, UnavailableError):
+            self._transport.skip(self._endpoint)
         elif error.code not in _RESUMABLE_CODES:
             raise error
         if self._on_retry:

@@ -1,13 +1,18 @@
 """The login of a client."""
 
 import base64
+import errno
 import json
 import re
+import socket
 from collections.abc import Callable
 
 from .._encoding import to_base64
-from .._errors import AccessError
+from .._errors import AccessError, UnavailableError
 from ._runtime import MaybeAwaitable, result_of
+
+_NO_ROUTE = (errno.ENETDOWN, errno.ENETUNREACH, errno.EHOSTUNREACH)
+_MAX_CAUSES = 8  # a chain of causes may be a cycle
 
 
 class Login:
@@ -29,13 +34,29 @@ class Login:
         return self._source is not None
 
     async def header(self) -> str | None:
-        """Return the current header, if there is a login. Raise AccessError if the function gives no token."""
+        """Return the current header, if there is a login. Raise a KvnodeError if the function gives no token."""
         if not self._source:
             return self._fixed
         try:
             return _bearer(await result_of(self._source()))
         except Exception as error:
-            raise AccessError("unauthenticated", f"the function that gives the access token failed: {error}") from error
+            message = f"the function that gives the access token failed: {error}"
+            if _is_network_failure(error):
+                raise UnavailableError("unreachable", message, details={"lacks_token": True}) from error
+            raise AccessError("unauthenticated", message) from error
+
+
+def _is_network_failure(error: BaseException) -> bool:
+    """Whether a provider was not reached. Each HTTP library has its own errors, but raises them from the socket's."""
+    cause: BaseException | None = error
+    for _ in range(_MAX_CAUSES):
+        if cause is None:
+            break
+        has_no_route = isinstance(cause, OSError) and cause.errno in _NO_ROUTE
+        if has_no_route or isinstance(cause, (ConnectionError, TimeoutError, socket.gaierror)):
+            return True
+        cause = cause.__cause__ or cause.__context__
+    return False
 
 
 def require_same_user(first: str | None, current: str | None) -> None:
