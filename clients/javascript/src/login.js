@@ -1,5 +1,6 @@
 import { fromBase64, toBase64, toText } from "./encoding.js";
 import { AccessError } from "./errors.js";
+import { logoutError, tokenError } from "./token-errors.js";
 import { abortable } from "./wait.js";
 
 /** @import { ClientOptions, TokenSource } from "./types.js" */
@@ -25,7 +26,7 @@ export class Login {
   }
 
   /**
-   * Returns the current header, if there is a login. Throws AccessError if the function gives no token.
+   * Returns the current header, if there is a login. Throws a KvnodeError if the function gives no token.
    * @param {AbortSignal} [signal]
    */
   async header(signal) {
@@ -63,17 +64,28 @@ function userOf(header) {
 
 /** @param {TokenSource} source */
 async function ask(source) {
+  return headerOfResult(await callSource(source));
+}
+
+/** @param {TokenSource} source */
+export async function callSource(source) {
   try {
-    return bearer(await source());
+    return await source();
   } catch (cause) {
     throw tokenError(cause);
   }
 }
 
-/** @param {unknown} cause */
-export function tokenError(cause) {
-  const message = `the function that gives the access token failed: ${cause instanceof Error ? cause.message : cause}`;
-  return new AccessError("unauthenticated", message, { cause });
+/**
+ * Is `bearer` for the result of a token function, which has none after a logout.
+ * @param {unknown} token
+ */
+export function headerOfResult(token) {
+  try {
+    return bearer(token);
+  } catch (cause) {
+    throw logoutError(cause);
+  }
 }
 
 /** @param {unknown} token */

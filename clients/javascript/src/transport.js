@@ -266,6 +266,7 @@ class Call {
    * @param {KvnodeError} error
    */
   blamesNode(error) {
+    if (error.details.lacksToken) return false;
     return error instanceof UnavailableError || isAmbiguous(error) || error.code === "cross_origin";
   }
 
@@ -298,7 +299,7 @@ class Call {
   /** @param {KvnodeError} error */
   async isRepeatable(error) {
     const isTemporary = error instanceof UnavailableError || ["outcome_unknown", "cross_origin"].includes(error.code);
-    if (!isTemporary || this.#isBodySpent) return false;
+    if (!isTemporary || this.#isBodySpent || error.details.lacksToken) return false;
     return !this.ambiguous || this.#askIsIdempotent();
   }
 

@@ -21,7 +21,11 @@
 /** @typedef {Record<string, Data | Scalar | undefined>} Params Undefined parameters are left out. */
 /** @typedef {{signal?: AbortSignal}} Abortable An aborted write may still be applied. */
 
-/** @typedef {() => string | Promise<string>} TokenSource Gives the current access token. */
+/**
+ * TokenSource gives the current access token, or none after a logout. If it throws, the error is "unauthenticated", but
+ * "unreachable" if the network has failed.
+ * @typedef {() => string | null | undefined | Promise<string | null | undefined>} TokenSource
+ */
 
 /**
  * @typedef {object} Identity A login as a node sees it.

@@ -103,7 +103,8 @@ export class Watch {
       }
     } catch (error) {
       if (!(error instanceof KvnodeError)) throw error;
-      const needsToken = error.code === "unauthenticated" && this.#transport.login.isRenewable;
+      const isRefused = error.code === "unauthenticated" && this.#transport.login.isRenewable;
+      const needsToken = isRefused || error.details.lacksToken;
       if (!needsToken && !isResumable(error)) throw error;
       if (needsToken) delay = Math.min(delay * 2 ** this.#numRefusals++, MAX_LOGIN_DELAY_MS);
       this.#onRetry?.(error);

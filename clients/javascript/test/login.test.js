@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import test from "node:test";
 import { AccessError, Client, OutcomeUnknownError, UnavailableError } from "kvnode";
+import { LOGOUTS, NETWORK_FAILURES } from "./login-errors.js";
 
 const REFUSAL = { code: "unauthenticated", message: "the token has expired" };
 
@@ -42,6 +43,17 @@ test("a function that fails does not hide an attempt that may have been applied"
   const write = () => client.request("POST", "/v1/any", { isIdempotent: () => true });
   await assert.rejects(write(), OutcomeUnknownError);
   await assert.rejects(write(), AccessError);
+});
+
+test("a provider that is not reached is not a logout, and the write has not been sent", async () => {
+  for (const [failures, type] of [[NETWORK_FAILURES, UnavailableError], [LOGOUTS, AccessError]]) {
+    for (const failure of failures) {
+      let numCalls = 0;
+      const { client, requests } = connect(() => Promise.reject(failure).finally(() => numCalls++), () => null);
+      await assert.rejects(client.table("t").put("k", "v"), (error) => error instanceof type && error.cause === failure);
+      assert.deepEqual([numCalls, requests], [1, []]);
+    }
+  }
 });
 
 test("an unanswered save is repeated only by its author", async () => {

@@ -74,6 +74,10 @@ class IndexedStorage {
     return await globalThis.navigator.storage?.persist?.() ?? false;
   }
 
+  async persisted() {
+    return await globalThis.navigator.storage?.persisted?.() ?? false;
+  }
+
   close() {
     this.#closed.abort();
     this.#disconnect();

@@ -2,7 +2,7 @@
 
 import { concat, queryString, toText } from "../encoding.js";
 import { KvnodeError, nodeError, proxyError, UnavailableError } from "../errors.js";
-import { bearer, tokenError } from "../login.js";
+import { bearer, callSource, headerOfResult } from "../login.js";
 import { onAbort } from "../wait.js";
 import { now } from "./tasks.js";
 
@@ -76,7 +76,7 @@ export class Remote {
   async login(path, signal) {
     let token, lacksToken = true;
     try {
-      token = await within(this.#token(), TOKEN_WAIT_MS, signal, "token() has not returned");
+      token = await this.#token(signal);
       lacksToken = false;
       // A token's user gets another name when its issuer is renamed, which ends the feed.
       const mayHaveChanged = token ? path === "/v1/feed" : this.#hasHiddenLogin && PERSONAL_PATH.test(path);
@@ -93,18 +93,23 @@ export class Remote {
     return { token };
   }
 
-  async #token() {
-    const { token: source } = this.#options;
-    let token;
-    try {
-      token = await (typeof source === "function" ? source() : source);
-      if (token) bearer(token);
-      return token;
-    } catch (cause) {
-      // A function that fetches the token fails without a network, and the person need not log in again for that.
-      const isOffline = !token && (cause instanceof TypeError || cause instanceof DOMException || globalThis.navigator?.onLine === false);
-      throw isOffline ? cause : tokenError(cause);
-    }
+  /** @param {AbortSignal} signal */
+  async #token(signal) {
+    const { token: source } = this.#options, result = typeof source === "function" ? callSource(source) : source;
+    const token = await within(result, TOKEN_WAIT_MS, signal, "token() has not returned").catch(async (error) => {
+      // A library may have an error for a dead network that is not known here. It is a logout only if a node answers.
+      if (error.code === "unauthenticated") await this.#requireAnswer(signal);
+      throw error;
+    });
+    if (token) headerOfResult(token);
+    return token ?? undefined;
+  }
+
+  /** @param {AbortSignal} signal */
+  async #requireAnswer(signal) {
+    await collect(this.#send("/healthz", { series: "health" }, undefined, signal)).catch((error) => {
+      if (error.status === 0) throw error;
+    });
   }
 
   /**

@@ -82,6 +82,7 @@ export class DeviceStore {
   #prefixes;
   /** Some table had a copy when the store was opened. */
   #hadCopy;
+  #hasAskedToPersist = false;
   /** @type {WeakMap<Write, PendingWrite>} */
   #described = new WeakMap();
   #loads;
@@ -118,8 +119,7 @@ export class DeviceStore {
     database.beforeStore = (step) => mergeChangedKeys(step, this.handlers);
     database.onLost = () => void this.#closeDeleted();
     this.#noteChange(undefined, options.prefixes !== undefined); // the leading tab may have to follow them
-    // A browser may ask the person, who need not ever answer.
-    storage.persist().then((persistent) => this.#setStatus({ persistent }), () => {});
+    this.#notePersistence(storage.persisted?.());
   }
 
   /** @param {string} name */
@@ -456,6 +456,19 @@ export class DeviceStore {
     const spacesPaused = [...meta.tables.values()].some(({ copy }) => copy?.spacesPaused);
     this.#setStatus({ ready, copying, pending, blocked, overlaps, prefixes, spacesPaused });
     this.#loadSpaces().catch((error) => this.#status.closed || console.error(error));
+    if (isOwn && pending.length > 0) this.#askToPersist();
+  }
+
+  /** Firefox asks the person, so this waits until there is a write to lose. The person need not ever answer. */
+  #askToPersist() {
+    if (this.#hasAskedToPersist) return;
+    this.#hasAskedToPersist = true;
+    this.#notePersistence(this.#storage.persist());
+  }
+
+  /** @param {Promise<boolean> | undefined} answer */
+  #notePersistence(answer) {
+    answer?.then((persistent) => persistent && this.#setStatus({ persistent }), () => {});
   }
 
   async #loadSpaces() {

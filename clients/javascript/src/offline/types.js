@@ -14,8 +14,7 @@
  * @property {boolean} [siblingValues] With false, the siblings of a resolved key may lack their values, which makes
  *   typing together much cheaper. That applies to the copy, which all tabs share.
  * @property {string} [user] Any ID of the person. Each URL and user has its own database.
- * @property {string | (() => string | Promise<string>)} [token] A function is called for each request. If it throws, the
- *   error is "unauthenticated", but "unreachable" for the TypeError of a fetch without a network.
+ * @property {string | import("../types.js").TokenSource} [token] A function is called for each request.
  * @property {Record<string, string | URL | BufferSource | WebAssembly.Module>} [handlers] The modules of your own
  *   handlers, by their names in the cluster. json-merge, text-merge and plugins with rules need none. A module has limits on
  *   fuel and memory only if it comes from `kvnode plugin export --metered`.
@@ -33,7 +32,8 @@
  * @typedef {object} Storage
  * @property {<T>(mode: Mode, work: (records: Records) => Promise<T>) => Promise<T>} transact Runs `work` in isolation,
  *   and stores all its changes or none. `work` awaits nothing but `records`.
- * @property {() => Promise<boolean>} persist Asks that the data is never evicted.
+ * @property {() => Promise<boolean>} persist Asks that the data is never evicted. A browser may ask the person.
+ * @property {() => Promise<boolean>} [persisted] Reports whether that has been granted, without asking anybody.
  * @property {() => void} close
  * @property {() => Promise<void>} destroy
  */

@@ -1,5 +1,9 @@
 // Delivers the attachments of all tabs, one at a time. It runs beside the pushers, so that a photo delays no edit.
+//
+// A transfer cannot be resumed, so it outlasts the feed during which it began. That feed ends whenever its token
+// expires, which is every minute or two with Clerk.
 
+import { abortable, onAbort } from "../wait.js";
 import { bytesOfAttachment, download, OCTETS, originOf, pathOf, removeUpload, uploadOf } from "./attachments.js";
 import { isErasedSince } from "./lost.js";
 import { asKvnodeError, UnsentError } from "./remote.js";
@@ -27,6 +31,8 @@ export class Uploader {
   #maxCacheBytes;
   /** @type {Map<number, {count: number, round: number, dueAt: number}>} By position. */
   #failures = new Map();
+  /** @type {{done: Promise<void>, controller: AbortController} | undefined} The delivery in progress. */
+  #delivery;
 
   /**
    * @param {Leader} leader
@@ -40,6 +46,7 @@ export class Uploader {
   /** @param {Connection} connection */
   async run(connection) {
     for (;;) {
+      await this.#awaitDelivery(connection);
       const { meta: { uploads = [] }, queue: { header: { round } } } = this.#leader.database;
       if (uploads.length === 0) this.#failures.clear();
       const times = uploads.map(({ position, reason }) => {
@@ -49,7 +56,38 @@ export class Uploader {
       });
       const dueAt = Math.min(...times), pause = connection.answeredAt ? dueAt - now().elapsed : Infinity;
       if (pause > 0) await connection.wait(pause);
-      else await this.#deliver(uploads[times.indexOf(dueAt)], round, connection.signal);
+      else this.#beginDelivery(uploads[times.indexOf(dueAt)], round);
+    }
+  }
+
+  /**
+   * @param {Upload} upload
+   * @param {number} round
+   */
+  #beginDelivery(upload, round) {
+    const controller = new AbortController(), { signal } = controller;
+    const unlink = onAbort(this.#leader.signal, (reason) => controller.abort(reason));
+    const done = this.#deliver(upload, round, signal).catch((error) => {
+      if (!signal.aborted) throw error;
+    }).finally(() => {
+      unlink();
+      this.#delivery = undefined;
+    });
+    this.#delivery = { done, controller };
+  }
+
+  /**
+   * Waits for the delivery in progress, or throws when the feed ends.
+   * @param {Connection} connection
+   */
+  async #awaitDelivery(connection) {
+    const delivery = this.#delivery, { signal } = connection;
+    try {
+      if (delivery) await abortable(delivery.done, signal);
+      signal.throwIfAborted();
+    } catch (error) {
+      if (isLinkDead(connection)) delivery?.controller.abort(error);
+      throw error;
     }
   }
 
@@ -147,6 +185,14 @@ export class Uploader {
       return true;
     });
   }
+}
+
+/**
+ * Reports whether a feed has ended in silence, or without ever reaching a node. A transfer on that link may hang for hours.
+ * @param {Connection} connection
+ */
+function isLinkDead({ signal: { reason }, answeredAt }) {
+  return reason?.code === "unreachable" && (reason.details.isSilent || !answeredAt);
 }
 
 /** @param {KvnodeError} error */
