@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Builds what a release consists of into dist/: static binaries, a .deb and an .rpm for each Linux, and SHA256SUMS. The binaries have
-# the number in cli/internal/version, and Go adds the commit. packaging/package-version.sh makes the packages' version from both.
+# Builds what a release consists of into dist/: static binaries, a .deb and an .rpm for each Linux, the image's CA certificates, and
+# SHA256SUMS. The binaries have the number in cli/internal/version, and Go adds the commit.
+# packaging/package-version.sh makes the packages' version from both.
 #
 # Usage: packaging/dist.sh [OS/ARCH...]     all five by default
 set -euo pipefail
@@ -30,6 +31,7 @@ SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
 export VERSION SOURCE_DATE_EPOCH
 rm -rf dist
 mkdir dist
+packaging/roots.sh dist
 for target; do build "${target%/*}" "${target#*/}"; done
 cd dist
 shasum -a 256 kvnode* | tee SHA256SUMS

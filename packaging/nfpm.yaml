@@ -37,6 +37,8 @@ scripts:
   postinstall: packaging/postinstall.sh
   preremove: packaging/preremove.sh
   postremove: packaging/postremove.sh
+# Identity providers and buckets are reached over HTTPS.
+recommends: [ca-certificates]
 overrides:
   deb:
     depends: [passwd]

@@ -31,7 +31,7 @@ isolate() {
 		declare -F "scenario_$scenario" >/dev/null || fail "no scenario $scenario: use short, or some of ${ALL[*]}"
 	done
 	((EUID == 0)) || fail "namespaces need root"
-	need buildah curl dnsmasq ip jq ldd nsenter pgrep redis-cli setpriv unshare
+	need buildah curl dnsmasq ip jq ldd nsenter openssl pgrep redis-cli setpriv unshare
 	/usr/bin/python3 -c 'import yaml' || fail "python3-yaml is missing"
 	make_work_dir
 	mkdir "$WORK"/{bin,containers,logs,volumes}
@@ -40,6 +40,8 @@ isolate() {
 	else
 		packaging/binary.sh "$WORK/bin/kvnode"
 	fi
+	mkdir "$WORK/dist"
+	packaging/roots.sh "$WORK/dist"
 	env -i PATH="$WORK/bin:$PATH" HOME="$WORK" WORK="$WORK" \
 		unshare --net --pid --mount-proc --kill-child internal/dev/scripts/containers.sh --isolated "$@" &
 	wait $! || {

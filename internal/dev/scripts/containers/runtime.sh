@@ -10,7 +10,6 @@ private_buildah() { buildah --root "$WORK/images" --runroot /run/images --storag
 build_image() {
 	local arch
 	arch=$(private_buildah info | jq -r .host.arch)
-	mkdir "$WORK/dist"
 	ln "$WORK/bin/kvnode" "$WORK/dist/kvnode-linux-$arch"
 	private_buildah build --quiet --pull-never --build-arg "TARGETARCH=$arch" -f packaging/Dockerfile -t kvnode:local "$WORK/dist" >/dev/null
 	ROOTFS=$(private_buildah mount "$(private_buildah from --pull-never kvnode:local)")

@@ -29,6 +29,7 @@ restores() {
 # The default command, which must refuse to serve without users, a restore, SIGHUP and SIGTERM.
 scenario_image() {
 	local status
+	trusts_public_cas
 	create_container open '{}'
 	(start_container open) 2>/dev/null || true # it may have exited already
 	await 60 "the image does not start without users" grep -q -- '--insecure' "$WORK/logs/open"
@@ -41,6 +42,16 @@ scenario_image() {
 	kill -HUP "$(pid_of single)"
 	await 60 "as an unprivileged PID 1, the node reloads on SIGHUP" grep -q 'configuration reloaded' "$WORK/logs/single"
 	stop_container single
+}
+
+# No public server can be reached from here, so this looks for the CAs of the large providers and buckets where Go reads them.
+trusts_public_cas() {
+	local subjects name
+	subjects=$(openssl storeutl -noout -text -certs "$ROOTFS/etc/ssl/certs/ca-certificates.crt" | grep Subject:)
+	for name in 'ISRG Root X1' 'Amazon Root CA 1' 'GTS Root R1' 'DigiCert Global Root G2'; do
+		[[ $subjects == *"$name"* ]] || fail "the image does not trust $name"
+	done
+	[[ -z $(find "$ROOTFS/etc/ssl" ! -perm -o=r -o -type d ! -perm -o=x) ]] || fail "the image's user cannot read the CA certificates"
 }
 
 # Three nodes pass their health checks, and share a restored table.

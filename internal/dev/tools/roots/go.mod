@@ -1,0 +1,5 @@
+module github.com/kvnode/kvnode/internal/dev/tools/roots
+
+go 1.27.4
+
+require golang.org/x/crypto/x509roots/fallback v0.0.0-20261222204925-9fdfd382df7f
