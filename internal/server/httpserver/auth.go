@@ -45,9 +45,7 @@ func (s *Server) authorize(w *responseWriter, r *http.Request, rt route) error {
 	} else { // a proxy's connection should not close whenever the token of its last request expires
 		w.conn.bindToUser(w.user)
 	}
-	if w.user.IsEndUser() && rt.isTransfer(r) {
-		w.user = w.user.ForTransfer()
-	}
+	w.user = rt.sessionFor(r, w.user)
 	defer w.user.OnLoss(right, func(why error) {
 		cancel(why)
 		w.conn.end()
@@ -71,17 +69,17 @@ func (s *Server) authorize(w *responseWriter, r *http.Request, rt route) error {
 	return err
 }
 
-// isTransfer reports whether a request only uploads or downloads one value. By holding back the end of a body, a
-// client must not be able to read a value that is written after its token has expired.
-func (rt route) isTransfer(r *http.Request) bool {
-	switch {
-	case !rt.transfersValue:
-		return false
-	case r.Method == http.MethodPut:
-		return !hasParam(r, "previous")
-	default:
-		return r.ContentLength == 0
+// sessionFor lets a request that only uploads or downloads one value outlast an end user's token. By holding back the
+// end of a body, a client must not be able to read a value that is written after its token has expired.
+func (rt route) sessionFor(r *http.Request, user access.Session) access.Session {
+	if !rt.transfersValue || !user.IsEndUser() {
+		return user
 	}
+	readsAfterBody := r.ContentLength != 0 && (r.Method != http.MethodPut || hasParam(r, "previous"))
+	if readsAfterBody {
+		return user
+	}
+	return user.ForTransfer()
 }
 
 // hasLoginOfItsOwn reports whether a request is from a page that logs in by itself. A challenge for a password would make

@@ -2177,7 +2177,7 @@ paths:
               type: object
               properties:
                 name: {type: string, description: Up to 200 bytes}
-                member_name: {type: string, description: "The name that other members see. Default: the token's claim `name` or `preferred_username`, or else its subject"}
+                member_name: {type: string, description: "The name that other members see. Default: the token's claim `name`, `user_metadata.full_name`, `user_metadata.name`, `preferred_username` or `username`, or else its subject"}
                 owner: {type: string, description: "For an administrator: the `ISSUER:SUBJECT` who owns it"}
       responses:
         "200": {description: The space, content: {application/json: {schema: {$ref: "#/components/schemas/Space"}}}}
@@ -2197,7 +2197,7 @@ paths:
               type: object
               properties:
                 code: {type: string, description: The invitation's code}
-                member_name: {type: string, description: "The name that other members see. Default: the token's claim `name` or `preferred_username`, or else its subject"}
+                member_name: {type: string, description: "The name that other members see. Default: the token's claim `name`, `user_metadata.full_name`, `user_metadata.name`, `preferred_username` or `username`, or else its subject"}
       responses:
         "200": {description: The space, content: {application/json: {schema: {$ref: "#/components/schemas/Space"}}}}
         default: {$ref: "#/components/responses/Problem"}

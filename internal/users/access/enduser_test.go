@@ -13,6 +13,7 @@ import (
 
 	"github.com/kvnode/kvnode/internal/dev/test/issuertest"
 	"github.com/kvnode/kvnode/internal/users/access"
+	"github.com/kvnode/kvnode/internal/users/issuer"
 )
 
 const onlyAdmin = "users: [{name: root, certificate: true, admin: ['*']}]\n"
@@ -179,7 +180,7 @@ func TestATransferEndsThreeHoursAfterItsTokenOrWithItsRight(t *testing.T) {
 		for _, table := range []string{"t", "u"} {
 			defer transfer.OnLoss(access.OnKeys(access.Write, table, "k").WithEndUsers(), func(why error) { lost <- why })()
 		}
-		time.Sleep(2 * time.Hour)
+		synctest.Sleep(2 * time.Hour)
 		require.ErrorContains(t, user.Check(writing("k")), "expired")
 		app.reload(t, app.Section("write: [t]"))
 		require.ErrorIs(t, <-lost, access.ErrForbidden)
@@ -291,6 +292,30 @@ func TestAnIssuerCanAcceptSeveralAudiences(t *testing.T) {
 	second := strings.Replace(withAudience("phone"), "issuers:\n- {name: app", "- {name: second", 1)
 	_, err = access.Parse([]byte(onlyAdmin + withAudience("[web, phone]") + second))
 	require.ErrorContains(t, err, "accept the same tokens")
+}
+
+func TestAStoredFileKeepsItsAudiencesAndRequirements(t *testing.T) {
+	t.Parallel()
+	f, err := access.ReadFile("testdata/requirements.yaml")
+	require.NoError(t, err)
+	require.Equal(t, access.Audiences{"web", "phone"}, f.Issuer("app").Audiences)
+	require.Equal(t, []string{"aal=aal2", "role!=guest"}, f.Issuer("app").Require)
+	require.True(t, f.Issuer("app").RefusesBoundTokens())
+}
+
+func TestAMemberIsNamedByTheTokenButNeverByItsEmailClaim(t *testing.T) {
+	t.Parallel()
+	app := issuertest.New(t)
+	for name, claims := range map[string]map[string]any{
+		"Anna":     {"name": "Anna", "preferred_username": "a"},
+		"Supabase": {"user_metadata": map[string]any{"full_name": "Supabase"}},
+		"cognito":  {"username": "cognito"},
+		"":         {"email": "anna@example.com"},
+	} {
+		token, err := issuer.ParseToken(app.Token(t, "7", claims))
+		require.NoError(t, err)
+		require.Equal(t, name, token.DisplayName())
+	}
 }
 
 func TestAGrantCanTakeTheNamesInAnObject(t *testing.T) {

@@ -188,7 +188,7 @@ export class Uploader {
 }
 
 /**
- * Reports whether a feed has ended in silence, or without ever reaching a node. A transfer on that link may hang for hours.
+ * Reports whether a feed has ended in silence, or without reaching a node. A transfer may then hang for hours.
  * @param {Connection} connection
  */
 function isLinkDead({ signal: { reason }, answeredAt }) {
