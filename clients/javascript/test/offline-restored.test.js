@@ -243,7 +243,8 @@ function loadPage(t, browser, { hash = "", confirm = assert.fail, stored = new M
   const [, script] = /`store\.js`:\s+```js\n(.*?)```/s.exec(readFileSync("docs/start/going-live.md", "utf8"));
   const body = script.replace(/^import .*|^export /gm, "").replace(`table("lists")`, `table("notes")`), buttons = [];
   const globals = {
-    open: async () => (await openNotes(t, browser))[0], user: "", token: "", onhashchange: null, confirm,
+    open: async () => (await openNotes(t, browser))[0], user: "", token: "", memberName: undefined,
+    onhashchange: null, confirm,
     location: { hash, reload() {} }, history: { replaceState() {} }, prompt: () => "Party",
     localStorage: { getItem: (name) => stored.get(name), setItem: (name, value) => stored.set(name, value) },
     Option: function (text, value) { return { text, value }; },

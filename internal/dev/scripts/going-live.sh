@@ -32,7 +32,7 @@ build_page() {
 	check "pack the JavaScript client" npm pack --pack-destination "$WORK" ./clients/javascript
 	check "the tutorial's project" npm install --prefix "$WORK/page" "vite@$vite" "$WORK"/kvnode-*.tgz
 	commands=$(blocks "$PAGE" "Build the page")
-	check "build the page" env -C "$WORK/page" bash -ec "${commands/oidc-client-ts/oidc-client-ts@3.5.0}"
+	check "build the page" env -C "$WORK/page" bash -ec "${commands/oidc-client-ts idb-keyval/oidc-client-ts@3.5.0 idb-keyval@6.3.0}"
 	cp -r "$WORK/page/dist" "$ROOT/srv"
 }
 

@@ -6,7 +6,7 @@ import { changedParts, newBoard } from "./board.js";
 import { showComments } from "./comments.js";
 import { $, clone, element, ignoreRepeatedPresses, setChildren } from "./dom.js";
 import { showHistory, showTrash } from "./history.js";
-import { logOut, token, url, user } from "./login.js";
+import { logOut, memberName, token, url, user } from "./login.js";
 import { explainError, explainRefusal, PlainError } from "./messages.js";
 import { learnNames } from "./names.js";
 import { connectSwitch, switchedFetch } from "./network.js";
@@ -403,7 +403,8 @@ async function share() {
 async function moveToNewSpace(source) {
   const { title, photo } = source.value ?? newBoard();
   const blob = photo && await loadPhoto(photos, photo).catch(() => undefined); // that of a kept copy may be unreadable
-  const space = await store.spaces.create({ name: title.replace(/\s+/g, " ").trim().slice(0, 40) || "Untitled" });
+  const name = title.replace(/\s+/g, " ").trim().slice(0, 40) || "Untitled";
+  const space = await store.spaces.create({ name, memberName });
   const key = space.prefix + crypto.randomUUID();
   await source.flush();
   await boards.move(source.key, key);

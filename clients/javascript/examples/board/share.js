@@ -1,6 +1,7 @@
 // The Share dialog: invitation links, and the members of a space. It needs a network.
 
 import { $, clone, setChildren } from "./dom.js";
+import { memberName } from "./login.js";
 
 /** @import { Member, Space } from "kvnode" */
 /** @import { Store } from "kvnode/offline" */
@@ -15,7 +16,7 @@ export async function acceptInvitation(store) {
   const code = invitationInURL();
   if (!code) return;
   const agrees = confirm("Join this board? Its members will see your name, and what you write on it.");
-  location.replace(agrees ? `#${(await store.spaces.join(code)).prefix}` : "#");
+  location.replace(agrees ? `#${(await store.spaces.join(code, { memberName })).prefix}` : "#");
 }
 
 export function invitationInURL() {
