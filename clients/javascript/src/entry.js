@@ -7,7 +7,10 @@ import { ConflictError, KvnodeError } from "./errors.js";
 
 /** @typedef {Map<object, Uint8Array>} Encoded The values of some objects of the JSON, whose bytes are not copied. */
 
-/** StoredValue is what an entry, a sibling and a conflict have in common. */
+/**
+ * StoredValue is what an entry, a sibling and a conflict have in common.
+ * @template [D=any] The type of doc, which is not checked.
+ */
 export class StoredValue {
   /**
    * @param {Record<string, any>} json
@@ -28,6 +31,17 @@ export class StoredValue {
     this.ttlMs = json.ttl_ms;
     /** All fields as the node sent them. Of an entry, this is the shortest form to store as JSON. */
     this.raw = json;
+  }
+
+  /**
+   * The value as json() returns it, but parsed only once, and deeply frozen. It is undefined if there is no value, or
+   * if that is not JSON.
+   * @returns {D | undefined}
+   */
+  get doc() {
+    const value = this.value ? frozenDocumentOf(this) : undefined;
+    Reflect.defineProperty(this, "doc", { value }); // a private field would fail behind the proxies of Vue and others
+    return value;
   }
 
   /** Returns the value as text, or null if it does not exist. Throws if it was left out or is not UTF-8. */
@@ -52,6 +66,23 @@ export class StoredValue {
   }
 }
 
+/** @param {StoredValue} stored */
+function frozenDocumentOf(stored) {
+  let document;
+  try {
+    document = stored.json();
+  } catch {
+    return undefined;
+  }
+  // This does not recurse, since a value may nest deeper than the stack allows.
+  for (const unfrozen = [document]; unfrozen.length > 0;) {
+    const value = Object.freeze(unfrozen.pop());
+    if (typeof value !== "object" || value === null) continue;
+    for (const member of Object.values(value)) unfrozen.push(member);
+  }
+  return document;
+}
+
 /** Sibling is one of the concurrent versions of a key. */
 export class Sibling extends StoredValue {
   /**
@@ -71,7 +102,11 @@ export class Sibling extends StoredValue {
   }
 }
 
-/** Entry is a key as a reader sees it. */
+/**
+ * Entry is a key as a reader sees it.
+ * @template [D=any]
+ * @extends {StoredValue<D>}
+ */
 export class Entry extends StoredValue {
   /**
    * @param {Record<string, any>} json

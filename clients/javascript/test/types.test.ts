@@ -106,6 +106,25 @@ store.presence<{ name: string }>("presence", "room").subscribe((others) => other
 const savedHere: Entry = await carts.save(await carts.get("anna"), { pears: 1 });
 carts.subscribe({ prefix: "a" }, (entries) => entries.map((entry) => entry.json<Cart>().pears));
 store.subscribe(({ blocked }: Status) => blocked.map((write) => store.replace(write, savedHere.json())));
+const typed = store.table<Cart>("carts");
+const read = await typed.get("anna");
+if (read.doc) await typed.save(read, { ...read.doc, pears: read.doc.pears + 1 });
+await typed.modify("anna", ({ doc }) => doc ? { ...doc, pears: 0 } : null);
+(await typed.edit("anna")).change((draft) => draft.pears++);
+// @ts-expect-error the key may be absent
+void read.doc.pears;
+// @ts-expect-error a misspelled member
+typed.subscribe({}, (entries) => entries.filter(({ doc }) => doc?.peers));
+// @ts-expect-error a member of another type
+await typed.put("anna", { ...read.doc!, pears: "1" });
+// @ts-expect-error a member of another type
+await typed.save(read, { ...read.doc!, pears: "1" });
+// @ts-expect-error a member of another type
+await typed.modify("anna", ({ doc }) => ({ ...doc!, pears: "1" }));
+// @ts-expect-error a misspelled member
+(await typed.edit("anna")).change((draft) => draft.peers++);
+// @ts-expect-error a table without a type still needs a value
+await carts.put("anna", undefined);
 // @ts-expect-error a store needs its tables
 await open({ url: "https://kv.example.com" });
 // @ts-expect-error a view has no entries until they have been read

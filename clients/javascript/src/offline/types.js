@@ -59,7 +59,8 @@
 /**
  * Store is a device: a copy of some tables, and the writes that the cluster does not have yet.
  * @typedef {object} Store
- * @property {(name: string) => Table} table Returns one of the tables that were given to `open`.
+ * @property {<D = any>(name: string) => Table<D>} table Returns one of the tables that were given to `open`. D is the
+ *   type of its documents, which only the compiler checks.
  * @property {<T = any>(table: string, room: string, options?: Reporting & {authorPrefix?: string}) => Presence<T>}
  *   presence Enters a room, such as a document's key. The table is one in memory that was given to `open`. If it is an
  *   authored table, pass the `authorPrefix` of the room's space.
@@ -165,34 +166,43 @@
 
 /**
  * View fits React: `useSyncExternalStore(view.subscribe, view.getSnapshot)`.
+ * @template [D=any]
  * @typedef {object} View
- * @property {(listener: (entries: Entry[]) => void) => () => void} subscribe
- * @property {() => Entry[] | undefined} getSnapshot Returns undefined until the entries have been read, and while
+ * @property {(listener: (entries: Entry<D>[]) => void) => () => void} subscribe
+ * @property {() => Entry<D>[] | undefined} getSnapshot Returns undefined until the entries have been read, and while
  *   their prefix is not followed.
  */
 
 /**
+ * Writable is a document of the type D, or any value if a table has no type.
+ * @template D
+ * @typedef {unknown extends D ? Value : D & Value} Writable
+ */
+
+/**
  * Table reads the copy with the pending writes over it. A write resolves once it is saved here.
+ * @template [D=any]
  * @typedef {object} Table
  * @property {string} name
- * @property {(key: Data, options?: Abortable) => Promise<Entry>} get An absent key has an entry whose `exists` is false.
- *   Its `loaded` is false too unless the copy is current.
- * @property {<T = any>(key: Data, options?: Abortable & Reporting & {text?: boolean}) => Promise<Editor<T>>} edit
+ * @property {(key: Data, options?: Abortable) => Promise<Entry<D>>} get An absent key has an entry whose `exists`
+ *   is false. Its `loaded` is false too unless the copy is current.
+ * @property {<T = D>(key: Data, options?: Abortable & Reporting & {text?: boolean}) => Promise<Editor<T>>} edit
  *   Returns an editor, which follows the key and saves its changes until it is closed. With `text`, which is the
  *   default for text-merge, its value is a string instead of parsed JSON.
- * @property {(range?: Range & Abortable) => AsyncGenerator<Entry, void>} scan
- * @property {(seen: Entry | StoredEntry, value: Value, options?: {ttl?: TTL}) => Promise<Entry>} save Returns an entry
- *   with the caller's own value, for the editor's next save. Fails with "stale_context" if `seen` has a discarded edit.
- *   The same value from the same entry counts once within ten minutes, as on a double click.
- * @property {<T extends Value | null>(key: Data, change: (entry: Entry) => T | Promise<T>, options?: {ttl?: TTL}) => Promise<T>} modify
- * @property {(key: Data, value: Value, options?: {ttl?: TTL}) => Promise<void>} put
+ * @property {(range?: Range & Abortable) => AsyncGenerator<Entry<D>, void>} scan
+ * @property {(seen: Entry | StoredEntry, value: Writable<D>, options?: {ttl?: TTL}) => Promise<Entry<D>>} save Returns
+ *   an entry with the caller's own value, for the editor's next save. Fails with "stale_context" if `seen` has a
+ *   discarded edit. The same value from the same entry counts once within ten minutes, as on a double click.
+ * @property {<T extends Writable<D> | null>(key: Data, change: (entry: Entry<D>) => T | Promise<T>,
+ *   options?: {ttl?: TTL}) => Promise<T>} modify
+ * @property {(key: Data, value: Writable<D>, options?: {ttl?: TTL}) => Promise<void>} put
  * @property {(key: Data) => Promise<void>} delete
  * @property {(from: Data, to: Data) => Promise<void>} move Gives a document a key that does not exist yet. The cluster
  *   deletes the old key only once it has the new one.
- * @property {(range: Range, listener: (entries: Entry[]) => void) => () => void} subscribe Calls the listener once the
- *   entries have been read and after each change, until the returned function is called. An unchanged entry stays the
- *   same object.
- * @property {(range?: Range) => View} view Returns the same view for equal ranges.
+ * @property {(range: Range, listener: (entries: Entry<D>[]) => void) => () => void} subscribe Calls the listener once
+ *   the entries have been read and after each change, until the returned function is called. An unchanged entry stays
+ *   the same object.
+ * @property {(range?: Range) => View<D>} view Returns the same view for equal ranges.
  * @property {TableHistory["history"]} history This and the next seven ask a node, so they know no pending write.
  * @property {TableHistory["revision"]} revision
  * @property {TableHistory["undo"]} undo The copy shows the result a moment later, or after `store.sync()`.

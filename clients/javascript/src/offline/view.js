@@ -3,8 +3,9 @@
 import { requireValues } from "../options.js";
 import { makeOpaque } from "../opaque.js";
 import { END } from "./database.js";
-import { entryOf, hasSameValue } from "./entries.js";
+import { entryOf } from "./entries.js";
 import { covers, isCopied } from "./prefixes.js";
+import { SortedEntries } from "./sorted-entries.js";
 import { idOf, toKey } from "./wire.js";
 
 /** @import { Entry } from "../entry.js" */
@@ -102,8 +103,7 @@ export class LiveView {
   #use;
   /** @type {Set<{listener: (entries: Entry[]) => void, last?: Entry[]}>} */
   #subscribers = new Set();
-  /** @type {Map<Key, Entry>} */
-  #entries = new Map();
+  #entries;
   /** @type {Entry[] | undefined} */
   #snapshot;
   /** @type {Changed} What has changed since the last read. */
@@ -124,6 +124,7 @@ export class LiveView {
     this.#table = table;
     this.#bounds = bounds;
     this.#window = bounds;
+    this.#entries = new SortedEntries(bounds.reverse);
     this.#active = active;
     this.#use = use;
   }
@@ -150,7 +151,7 @@ export class LiveView {
 
   /** Shows that the data has been deleted. */
   clear() {
-    this.#entries.clear();
+    this.#entries.truncate(0);
     this.#snapshot = NO_ENTRIES;
     for (const { listener } of this.#subscribers) notify(listener, NO_ENTRIES);
   }
@@ -160,14 +161,21 @@ export class LiveView {
     const prefix = idOf({ table: this.#table, key: "" }), { from, to } = this.#bounds;
     const own = changed && [...changed].filter((id) => id >= prefix + from && id < prefix + to);
     if (own?.length === 0) return;
-    this.#changed = own && this.#changed && new Set([...this.#changed, ...own]);
+    if (!own) this.#changed = undefined;
+    for (const id of own ?? []) this.#changed?.add(id);
+    this.#read();
+  }
+
+  /** @param {number} time By the cluster's clock. */
+  #noteExpiries(time) {
+    for (const key of this.#entries.expiredAt(time)) this.#changed?.add(idOf({ table: this.#table, key }));
     this.#read();
   }
 
   async #read() {
     if (this.#isQueued) return;
     this.#isQueued = true;
-    let pause = RETRY_MS;
+    let pause = RETRY_MS, clusterTime = 0;
     try {
       await this.#transact(async (step) => {
         const only = this.#snapshot && this.#changed;
@@ -175,8 +183,8 @@ export class LiveView {
         if (!covers(step.meta.prefixes, this.#bounds)) this.#forget();
         if (isCopied(step.meta, this.#table, this.#bounds)) await this.#update(step, only);
         else this.#forget();
-        const expiries = [...this.#entries.values()].flatMap(({ expires }) => expires ? Date.parse(expires) : []);
-        pause = expiries.reduce((a, b) => Math.min(a, b), Infinity) - step.queue.clusterTime(step.now);
+        clusterTime = step.queue.clusterTime(step.now);
+        pause = this.#entries.nextExpiry - clusterTime;
       });
       this.#hasFailed = false;
     } catch (error) {
@@ -188,7 +196,8 @@ export class LiveView {
     }
     clearTimeout(this.#timer);
     if (!this.#active.has(this)) return;
-    if (pause < Infinity) this.#timer = setTimeout(() => this.noteChange(undefined), Math.min(pause + 1, MAX_TIMER_MS));
+    const delay = Math.min(Math.max(pause, 0) + 1, MAX_TIMER_MS);
+    if (pause < Infinity) this.#timer = setTimeout(() => this.#noteExpiries(clusterTime + delay), delay);
     for (const subscriber of this.#subscribers) {
       if (this.#snapshot && subscriber.last !== this.#snapshot) notify(subscriber.listener, subscriber.last = this.#snapshot);
     }
@@ -206,7 +215,7 @@ export class LiveView {
 
   /** Makes the entries unknown. No listener is called, since an empty list would say that the keys were deleted. */
   #forget() {
-    this.#entries.clear();
+    this.#entries.truncate(0);
     this.#snapshot = undefined;
   }
 
@@ -216,11 +225,16 @@ export class LiveView {
    */
   async #update(step, only) {
     const bounds = this.#bounds, limit = countOf(bounds), last = this.#snapshot, use = this.#use;
-    if (only) this.#apply(await readRange(step, this.#table, this.#window, { only, use }), false);
+    if (only) this.#entries.update(await readRange(step, this.#table, this.#window, { only, use }));
     const hasGap = this.#window !== bounds && this.#entries.size < limit;
-    if (!only || hasGap) this.#apply(await readRange(step, this.#table, bounds, { use }), true);
+    if (!only || hasGap) this.#entries.replace(await readRange(step, this.#table, bounds, { use }));
     this.#window = this.#entries.size < limit ? bounds : this.#trim(limit);
-    const list = inOrder(this.#entries, bounds);
+    if (bounds.limit === undefined) {
+      this.#snapshot = this.#entries.snapshot();
+      return;
+    }
+    // An entry beyond the limit may have come and gone.
+    const list = this.#entries.snapshot().slice(0, bounds.limit);
     if (last?.length !== list.length || list.some((entry, i) => entry !== last[i])) this.#snapshot = list;
   }
 
@@ -229,26 +243,8 @@ export class LiveView {
    * @param {number} limit
    */
   #trim(limit) {
-    const bounds = this.#bounds, keys = [...this.#entries.keys()].sort();
-    if (bounds.reverse) keys.reverse();
-    for (const key of keys.slice(limit)) this.#entries.delete(key);
-    return bounds.reverse ? { ...bounds, from: keys[limit - 1] } : { ...bounds, to: `${keys[limit - 1]}\0` };
-  }
-
-  /**
-   * @param {Map<Key, Entry>} read
-   * @param {boolean} isAll
-   */
-  #apply(read, isAll) {
-    const before = this.#entries;
-    if (isAll) this.#entries = new Map();
-    for (const [key, entry] of read) {
-      const old = before.get(key);
-      const isSameVersion = old?.context === entry.context && old.state === entry.state;
-      const isSame = isSameVersion && old.expires === entry.expires && hasSameValue(old, entry);
-      if (entry.exists) this.#entries.set(key, isSame ? old : entry);
-      else this.#entries.delete(key);
-    }
+    const bounds = this.#bounds, lastKey = this.#entries.truncate(limit);
+    return bounds.reverse ? { ...bounds, from: lastKey } : { ...bounds, to: `${lastKey}\0` };
   }
 
   static {
