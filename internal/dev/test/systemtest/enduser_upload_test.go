@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/internal/base/wait"
 	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/internal/users/issuer"
 	"github.com/kvnode/kvnode/kv"
@@ -66,7 +67,7 @@ func TestATransferOutlastsItsToken(t *testing.T) {
 		pause := readerFunc(func([]byte) (int, error) {
 			hasBegunInTime.Store(isValid())
 			for isValid() {
-				time.Sleep(50 * time.Millisecond)
+				wait.Sleep(ctx, 50*time.Millisecond)
 			}
 			return 0, io.EOF
 		})
