@@ -243,7 +243,7 @@ function loadPage(t, browser, { hash = "", confirm = assert.fail, stored = new M
   const [, script] = /`store\.js`:\s+```js\n(.*?)```/s.exec(readFileSync("docs/start/going-live.md", "utf8"));
   const body = script.replace(/^import .*|^export /gm, "").replace(`table("lists")`, `table("notes")`), buttons = [];
   const globals = {
-    open: async () => (await openNotes(t, browser))[0], user: "", token: "", memberName: undefined,
+    open: async () => (await openNotes(t, browser))[0], user: "", token: "", memberName: "Mia Moor",
     onhashchange: null, confirm,
     location: { hash, reload() {} }, history: { replaceState() {} }, prompt: () => "Party",
     localStorage: { getItem: (name) => stored.get(name), setItem: (name, value) => stored.set(name, value) },
@@ -272,6 +272,8 @@ test("the manual's page offers someone who has signed up since the backup her li
   await store.sync();
   assert.deepEqual([key, (await lists.get(key)).json(), buttons[0].hidden], [before.key, list, true]);
   assert.equal((await store.spaces.list()).length, 1);
+  const [space] = await store.spaces.list();
+  assert.deepEqual((await store.spaces.members(space.id)).map(({ name }) => name), ["Mia Moor"]);
 });
 
 test("the manual's page asks before it joins, and keeps a person's own list reachable", LIMIT, async (t) => {

@@ -217,7 +217,7 @@ function describe({ connected, ready, error, pending }) {
  */
 function lostNotice(lost) {
   const discard = () => store.discard(lost), keep = () => createPrivateBoard(lost.value.json()).then(discard);
-  const recover = () => store.recover(lost);
+  const recover = () => store.recover(lost, { memberName });
   if (lost.attachment || lost.space) {
     const text = `The server has lost ${lost.space ? `who shares “${lost.value.json().name}”` : "a photo"}.`;
     return { text, actions: { Recover: recover, Discard: asking(discard) } };

@@ -57,7 +57,8 @@ export async function spaceEntries(step, former = {}) {
 /** @type {(device: Device, entry: Aside, recover: boolean) => Promise<Answer>} */
 function postSpace(device, { value, space, epoch }, recover) {
   const { id, name, members } = JSON.parse(toText(value)), proof = epoch?.split(":")[1];
-  return postJSON(device, `/v1/spaces/${id}/lost`, { name, members, changed_at_ms: space?.changedAt, proof, recover });
+  const known = { name, member_name: device.memberName, members, changed_at_ms: space?.changedAt, proof };
+  return postJSON(device, `/v1/spaces/${id}/lost`, { ...known, recover });
 }
 
 /** @type {(device: Device, entry: Aside) => Promise<string>} */

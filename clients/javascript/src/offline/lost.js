@@ -49,7 +49,7 @@ import { xxh3 } from "./xxh3.js";
  * @property {number} checkedRound A node has answered for all entries since this round of the queue began.
  */
 /** @typedef {{verdict: string, base_base64?: string, found?: string}} Answer */
-/** @typedef {{database: Database, remote: Remote, signal: AbortSignal}} Device */
+/** @typedef {{database: Database, remote: Remote, signal: AbortSignal, memberName?: string}} Device */
 /** @typedef {Partial<Pick<Copied, "spacesEpoch" | "spacesProofs">>} Members */
 
 const MAX_BYTES = 64 << 20, OVERHEAD = 1 << 10, BATCH = 256, MAX_SIBLINGS = 64;
@@ -414,12 +414,13 @@ export class LostList {
    * @param {string} id
    * @param {Remote} remote
    * @param {AbortSignal} signal
+   * @param {string} [memberName]
    */
-  async recover(id, remote, signal) {
+  async recover(id, remote, signal, memberName) {
     /** @type {Aside | undefined} */
     const entry = await this.#database.transact("read", (step) => step.records.get(id));
     if (!entry) return; // another tab or device has decided
-    const device = { database: this.#database, remote, signal };
+    const device = { database: this.#database, remote, signal, memberName };
     const space = await this.#database.transact("read", (step) => lostSpaceOf(step, entry));
     const isSpaceGone = space && await recoverEntry(device, space) === "gone";
     if (isSpaceGone) await this.discard(id);

@@ -233,9 +233,12 @@ export class DeviceStore {
     await this.#loadLost();
   }
 
-  /** @param {LostEntry} entry */
-  async recover({ id }) {
-    await this.#lost.recover(id, this.#remote, this.#controller.signal).finally(() => this.#loadLost());
+  /**
+   * @param {LostEntry} entry
+   * @param {{memberName?: string}} [options]
+   */
+  async recover({ id }, { memberName } = {}) {
+    await this.#lost.recover(id, this.#remote, this.#controller.signal, memberName).finally(() => this.#loadLost());
   }
 
   /** Brings the lost entries in the status up to date. */

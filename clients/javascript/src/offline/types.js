@@ -77,9 +77,9 @@
  *   is blocked, or as "handler_missing" if such a plugin cannot be downloaded.
  * @property {(write: PendingWrite | LostEntry) => Promise<void>} discard Drops a lost entry, or a blocked write and the
  *   edits that are based on it. Those of a "diverged" write stay.
- * @property {(entry: LostEntry) => Promise<void>} recover Gives a lost entry back to the cluster, which needs the
- *   network. Fails with "conflict" if it cannot be merged with a later change of its key, and with "forbidden" while
- *   its space waits for an owner.
+ * @property {(entry: LostEntry, options?: {memberName?: string}) => Promise<void>} recover Gives a lost entry back to
+ *   the cluster, which needs the network. Fails with "conflict" if it cannot be merged with a later change of its key,
+ *   and with "forbidden" while its space waits for an owner. `memberName` is used if the user rejoins that space.
  * @property {(write: PendingWrite, value: Value | null) => Promise<Entry>} replace Drops a blocked write and the
  *   edits that are based on it, and saves a value as an edit of its base. Null deletes the key. Returns the entry for the next save.
  *   Derive the value from `write.value`. To correct a value and keep all edits, use `save` or `modify` instead.
