@@ -453,7 +453,7 @@ steps:
     run: internal/dev/scripts/end-users.sh
     needs: [build]
     packages: [chromium, npm]
-    inputs: {files: [clients/javascript/package.json]}
+    inputs: {files: [clients/javascript/package.json, docs/guides/end-users.md, docs/start/going-live.md]}
     limit: 10m
 
   - name: lost-server
@@ -518,8 +518,8 @@ steps:
     in: [long]
     run: internal/dev/scripts/containers.sh short
     needs: [build]
-    packages: [buildah, dnsmasq-base, iproute2, iptables, python3-yaml, redis-tools]
-    inputs: {files: [packaging]}
+    packages: [buildah, dnsmasq-base, iproute2, iptables, openssl, python3-yaml, redis-tools]
+    inputs: {files: [packaging, internal/dev/tools/roots]}
     limit: 20m
 
   - name: monitoring
@@ -655,7 +655,7 @@ steps:
     in: [long]
     run: make dist TARGETS="linux/amd64 windows/amd64"
     release: make dist TARGETS="linux/amd64 darwin/arm64 windows/amd64"
-    inputs: {programs: [./cmd/kvnode], files: [packaging, internal/dev/tools/nfpm, docs, CHANGELOG.md, LICENSE, README.md]}
+    inputs: {programs: [./cmd/kvnode], files: [packaging, internal/dev/tools/nfpm, internal/dev/tools/roots, docs, CHANGELOG.md, LICENSE, README.md]}
     limit: 80m
 
   - name: deb
