@@ -34,6 +34,8 @@ const (
 	typeNumber   columnType = "number"
 	typeBoolean  columnType = "boolean"
 	typeJSON     columnType = "json"
+	// typeMixed is typeJSON for a cell that is JSON, and otherwise typeOptional.
+	typeMixed columnType = "mixed"
 )
 
 // recordOptions holds the flags of an import with --records.
@@ -51,7 +53,7 @@ func recordFlags() []cli.Flag {
 		&cli.BoolFlag{Name: "records", Usage: "store each whole row or object as a JSON object, under the key in --key-column"},
 		&cli.StringSliceFlag{
 			Name:      "column-type",
-			Usage:     "with --records: read a CSV column as `NAME=TYPE`, where TYPE is number, boolean, json, text, or optional for text that may be absent",
+			Usage:     "with --records: read a CSV column as `NAME=TYPE`, where TYPE is number, boolean, json, text, optional for text that may be absent, or mixed for JSON among text",
 			KeepSpace: true,
 		},
 		&cli.StringFlag{Name: "decimal-mark", Usage: "with --records: the `CHARACTER` before the fraction in columns of numbers, '.' or ','"},
@@ -105,8 +107,8 @@ func (o *recordOptions) setTypes(parts []string) error {
 func (o *recordOptions) addType(given string) error {
 	at := strings.LastIndex(given, "=")
 	as := columnType(given[at+1:])
-	if at < 1 || !slices.Contains([]columnType{typeText, typeOptional, typeNumber, typeBoolean, typeJSON}, as) {
-		return shell.Usagef("--column-type must be NAME=TYPE, with the type number, boolean, json, text or optional, not %s", shell.Quoted(given))
+	if at < 1 || !slices.Contains([]columnType{typeText, typeOptional, typeNumber, typeBoolean, typeJSON, typeMixed}, as) {
+		return shell.Usagef("--column-type must be NAME=TYPE, with the type number, boolean, json, text, optional or mixed, not %s", shell.Quoted(given))
 	}
 	if _, isRepeated := o.types[given[:at]]; isRepeated {
 		return shell.Usagef("--column-type names the column %s twice: give it one type", shell.Quoted(given[:at]))

@@ -133,9 +133,25 @@ func (c *sheetColumn) typeAmong(rows int) columnType {
 		return typeNumber
 	case c.booleans == c.present:
 		return typeBoolean
+	case c.texts > 0:
+		return typeMixed
 	default:
 		return typeJSON
 	}
+}
+
+// cellOf returns a value as it is written in a column of a type. JSON needs no guard: only a number can start like a formula.
+func cellOf(value []byte, as columnType) string {
+	if value[0] == '"' && as != typeJSON {
+		decoded, err := textOf(value)
+		text := string(decoded)
+		// Among other types, the text 5 and the empty text need their quotes.
+		isUnambiguous := err == nil && text != "" && fitsCell(text) && as.ofCell(text) != typeJSON
+		if as != typeMixed || isUnambiguous {
+			return csvfile.GuardFormula(text)
+		}
+	}
+	return shell.EscapeJSON(string(value))
 }
 
 // typeFlags returns the flags for the columns that are not plain text.
@@ -180,7 +196,7 @@ func (s *recordSheet) write(ctx context.Context, to io.Writer, withBOM bool) err
 	return context.Cause(ctx)
 }
 
-// fill sets the cells of a row. JSON needs no guard: only a number can start like a formula.
+// fill sets the cells of a row.
 func (s *recordSheet) fill(cells []string, d document) {
 	clear(cells)
 	var others document
@@ -190,12 +206,7 @@ func (s *recordSheet) fill(cells []string, d document) {
 			others.add(name, d.values[i])
 			continue
 		}
-		if as := s.columns[at].typeAmong(s.rows); as == typeDefault || as == typeOptional {
-			text, _ := textOf(d.values[i]) // note has decoded it before
-			cells[at] = csvfile.GuardFormula(string(text))
-		} else {
-			cells[at] = shell.EscapeJSON(string(d.values[i]))
-		}
+		cells[at] = cellOf(d.values[i], s.columns[at].typeAmong(s.rows))
 	}
 	if len(others.names) > 0 {
 		cells[len(s.columns)] = shell.EscapeJSON(string(others.encode()))

@@ -233,7 +233,7 @@ func (t *csvTable) parseRecordRow(cells []string, line int) (importEntry, error)
 // textFor returns the text of the column that has a role.
 func (c *recordColumns) textFor(r role, cells []string) (string, error) {
 	i := c.columnFor[r]
-	if c.types[i] != typeJSON || !hasText(cells[i]) {
+	if c.types[i].ofCell(cells[i]) != typeJSON || !hasText(cells[i]) {
 		return cells[i], nil
 	}
 	text, err := keyText([]byte(strings.TrimSpace(cells[i])))
@@ -267,7 +267,7 @@ func (t *csvTable) unguarded(cell string, as columnType, line int) string {
 // valueOf converts a cell to JSON. It returns nil if the member is to be left out.
 func (t *csvTable) valueOf(cell string, as columnType) ([]byte, error) {
 	trimmed := strings.TrimSpace(cell)
-	switch {
+	switch as = as.ofCell(cell); {
 	case as == typeDefault, as == typeText, as == typeOptional && cell != "":
 		return quoteJSON(cell), nil
 	case trimmed == "":
@@ -282,14 +282,30 @@ func (t *csvTable) valueOf(cell string, as columnType) ([]byte, error) {
 		}
 		return strconv.AppendBool(nil, isTrue), nil
 	}
+	value, err := jsonOfCell(cell)
+	if err != nil {
+		return nil, fmt.Errorf("%s is not JSON (%w): correct it, or give the column the type mixed", shell.Quoted(cell), err)
+	}
+	return value, nil
+}
+
+func jsonOfCell(cell string) ([]byte, error) {
+	trimmed := strings.TrimSpace(cell)
 	if strings.EqualFold(trimmed, "true") || strings.EqualFold(trimmed, "false") {
 		trimmed = strings.ToLower(trimmed) // a spreadsheet saves them in upper case
 	}
-	value, err := compactJSON([]byte(trimmed))
-	if err != nil {
-		return nil, fmt.Errorf("%s is not JSON (%w): correct it, or leave the column as text", shell.Quoted(cell), err)
+	return compactJSON([]byte(trimmed))
+}
+
+// ofCell returns the type of one cell in a column of this type.
+func (as columnType) ofCell(cell string) columnType {
+	if as != typeMixed {
+		return as
 	}
-	return value, nil
+	if _, err := jsonOfCell(cell); err != nil {
+		return typeOptional
+	}
+	return typeJSON
 }
 
 // findRecordHeader is findHeader for records: it returns the first row that has the key column, split by

@@ -126,6 +126,7 @@ func TestRecordsSurviveARoundTripThroughCSV(t *testing.T) {
 		{`-1.50`, `1.234`, `1e400`, `12345678901234567890123`, `-0`},
 		{`true`, `false`},
 		{`null`, `1`, `"1"`, `"=1"`, `"\u001b"`, `"\r"`, `{"n":[1,{}]}`, `[]`, `true`},
+		{`5`, `null`, `"five"`, `" 5"`, `"TRUE"`, `"null"`, `"[1]"`, `"\"q\""`, `""`, `" "`, `"=1"`, `"'=1"`, `"-"`, `"007"`},
 	}
 	random := rand.New(rand.NewPCG(1, 2))
 	for range 200 {
@@ -159,6 +160,20 @@ func TestRecordsSurviveARoundTripThroughCSV(t *testing.T) {
 			require.Equal(t, membersOf(wanted[i]), membersOf(got[i]), file.String())
 		}
 	}
+}
+
+func TestOneValueOfAnotherTypeLeavesTheTextsOfItsColumnAsTheyAre(t *testing.T) {
+	t.Parallel()
+	sheet, err := newRecordSheet()
+	require.NoError(t, err)
+	defer sheet.close()
+	for _, status := range []string{`"open"`, `5`, `"5"`, `null`, `"done"`} {
+		require.NoError(t, sheet.add(parseDocument([]byte(`{"status":`+status+`}`))))
+	}
+	var file bytes.Buffer
+	require.NoError(t, sheet.write(t.Context(), &file, false))
+	require.Equal(t, []string{"status", "open", "5", `"""5"""`, "null", "done"}, strings.Fields(file.String()))
+	require.Equal(t, "--column-type status=mixed", sheet.typeFlags())
 }
 
 // membersOf returns the bytes of each member of a record from readRecords, with its key under the name "".

@@ -28,7 +28,7 @@ const orAlterHelp = "With --or-alter, the command describes the whole table. An 
 func orAlterFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.BoolFlag{Name: "or-alter", Usage: "if the table exists, give it these options and indexes, and the defaults for all others"},
-		shell.RepeatedFlag("index", "with --or-alter: index a JSON `FIELD`, which ',unique' and ',each' may follow; may be repeated"),
+		shell.RepeatedFlag("index", "index a JSON `FIELD`, which ',unique' and ',each' may follow; may be repeated"),
 		&cli.BoolFlag{Name: "allow-data-loss", Usage: "with --or-alter: also make the changes that put data at risk, such as a shorter --history"},
 		shell.DryRunFlag(),
 		shell.YesFlag(),
@@ -39,7 +39,7 @@ func checkOrAlterFlags(c *cli.Context) error {
 	if c.Bool("or-alter") && c.Bool("if-not-exists") {
 		return shell.Usagef("--or-alter and --if-not-exists exclude each other: give one of them")
 	}
-	for _, flag := range []string{"index", "allow-data-loss", "dry-run"} {
+	for _, flag := range []string{"allow-data-loss", "dry-run"} {
 		if c.IsSet(flag) && !c.Bool("or-alter") {
 			return shell.Usagef("--%s requires --or-alter", flag)
 		}
@@ -283,7 +283,7 @@ func (a *applier) addIndexes(ctx context.Context) error {
 		if slices.ContainsFunc(p.current.Indexes, func(has kv.IndexInfo) bool { return has.Index == x && has.Ready }) {
 			continue
 		}
-		if err := a.addIndex(ctx, x); err != nil {
+		if err := a.sh.addIndex(ctx, a.c, a.client, p.name, x); err != nil {
 			return fmt.Errorf("index %s: %w", shell.Quoted(x.Field), err)
 		}
 		if slices.Contains(p.added, x) {
@@ -293,10 +293,10 @@ func (a *applier) addIndexes(ctx context.Context) error {
 	return nil
 }
 
-func (a *applier) addIndex(ctx context.Context, x kv.Index) error {
-	job, err := a.client.AddIndex(ctx, a.plan.name, x)
+func (sh *commands) addIndex(ctx context.Context, c *cli.Context, client *rest.Client, table string, x kv.Index) error {
+	job, err := client.AddIndex(ctx, table, x)
 	if err == nil {
-		_, err = a.sh.awaitJob(ctx, a.c, a.client, job)
+		_, err = sh.awaitJob(ctx, c, client, job)
 	}
 	return err
 }
@@ -309,7 +309,7 @@ func (a *applier) dropIndexes(ctx context.Context, isDue func(kv.Index) bool) er
 		if err := a.client.DropIndex(ctx, a.plan.name, x.Field); err != nil && !errors.Is(err, kv.ErrNoIndex) { // another run may have dropped it
 			return fmt.Errorf("drop the index %s: %w", shell.Quoted(x.Field), err)
 		}
-		a.undo = append(a.undo, func() error { return a.addIndex(ctx, x) })
+		a.undo = append(a.undo, func() error { return a.sh.addIndex(ctx, a.c, a.client, a.plan.name, x) })
 	}
 	return nil
 }

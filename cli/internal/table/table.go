@@ -57,10 +57,21 @@ func (sh *commands) tableCreate(c *cli.Context) error {
 	if c.Bool("or-alter") {
 		return sh.createOrAlter(c, args[0], options)
 	}
-	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
+	indexes, err := parseIndexes(shell.RepeatedValues(c, "index"))
+	if err != nil {
+		return err
+	}
+	connect := sh.Request
+	if len(indexes) > 0 {
+		connect = sh.Transfer // a table that exists may take long to index
+	}
+	return connect(c, func(ctx context.Context, client *rest.Client) error {
 		info, err := client.CreateTable(ctx, args[0], options)
 		if err != nil {
 			return &shell.KeyError{Step: "create table " + shell.Quoted(args[0]), Table: args[0], Err: err}
+		}
+		if info, err = sh.addIndexesTo(ctx, c, client, info, indexes); err != nil {
+			return err
 		}
 		if err := sh.Show(c, httpwire.NewTableJSON(info), func(w *shell.TableWriter) { fillCreated(w, info) }); err != nil {
 			return err
@@ -68,6 +79,21 @@ func (sh *commands) tableCreate(c *cli.Context) error {
 		sh.warnOfCreated(ctx, client, info)
 		return nil
 	})
+}
+
+// addIndexesTo returns the table as it is afterwards. It keeps any other indexes of a table that has existed.
+func (sh *commands) addIndexesTo(ctx context.Context, c *cli.Context, client *rest.Client, t kv.TableInfo, indexes []kv.Index) (kv.TableInfo, error) {
+	if len(indexes) == 0 {
+		return t, nil
+	}
+	for _, x := range indexes {
+		if err := sh.addIndex(ctx, c, client, t.Name, x); err != nil {
+			return t, fmt.Errorf("the table %s exists, but lacks the index %s: %w", shell.Quoted(t.Name), shell.Quoted(x.Field), err)
+		}
+	}
+	indexed, err := client.Table(ctx, t.Name)
+	indexed.Existed = t.Existed
+	return indexed, err
 }
 
 // warnOfCreated warns if a table may not work as its creator expects.
