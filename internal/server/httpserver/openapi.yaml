@@ -2903,6 +2903,7 @@ components:
         written: {type: integer, description: Keys that were changed}
         beside: {type: integer, description: "Changed keys that had a different value, which remains as a sibling"}
         equal: {type: integer, description: Keys that already had the backup's value}
+        conflicts: {type: integer, description: "Changed keys that have siblings, from the backup or beside it; absent if none"}
         expired: {type: integer, description: Keys that were skipped because they have expired; absent if none}
         erased: {type: integer, description: Keys that were skipped because the cluster has erased them since the backup; absent if none}
         kept: {type: integer, description: Keys of a three-way or strong table that were skipped because they have a different value; absent if none}
