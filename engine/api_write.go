@@ -277,7 +277,9 @@ func (e *Engine) awaitAcks(ctx context.Context, t *table, ws []replica.Write, do
 	if e.sendWithoutAcks(t, done, level) {
 		return 1, nil
 	}
-	return e.awaitWaiter(ctx, newWaiter(t, ws, done, level, e.shared.cfg.AckTimeout))
+	w := newWaiter(t, ws, done, level, e.shared.cfg.AckTimeout)
+	w.followsProgress = true
+	return e.awaitWaiter(ctx, w)
 }
 
 // sendWithoutAcks triggers sending if writes need no waiter, and reports whether that is so.
@@ -426,6 +428,9 @@ func forkBytes(f *replica.Fork) int {
 	}
 	if f.Base != nil {
 		n += len(f.Base.Value)
+	}
+	for i := range f.Edits {
+		n += int(f.Edits[i].OwnBytes())
 	}
 	return n
 }

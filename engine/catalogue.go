@@ -135,7 +135,7 @@ func (e *Engine) writeRecord(ctx context.Context, write func() (clock.Dot, []Eve
 // awaitRecord waits until all connected members have the given catalogue mutations.
 func (e *Engine) awaitRecord(ctx context.Context, dots ...waitDot) error {
 	e.wakeLoop()
-	_, err := e.awaitWaiter(ctx, &waiter{dots: dots, level: kv.AckAll, timeout: e.shared.cfg.AckTimeout})
+	_, err := e.awaitWaiter(ctx, &waiter{dots: dots, level: kv.AckAll, timeout: e.shared.cfg.AckTimeout, followsProgress: true})
 	return err
 }
 

@@ -59,7 +59,7 @@ type Config struct {
 	// StableView is how long the membership must be unchanged before a merger runs a handler.
 	// Default 2 s.
 	StableView time.Duration
-	// AckTimeout bounds the wait for acknowledgements. Default 5 s.
+	// AckTimeout is how long a write waits for the acknowledgement of a member that makes no progress. Default 5 s.
 	AckTimeout time.Duration
 	// ForgetAfter is how long a member may be down before it is forgotten, after which nothing
 	// waits for it. The default of 24 h applies only to members that are not expected back. Any other

@@ -176,6 +176,7 @@ func (c *Core) Step(now time.Time, events ...Input) []Effect {
 	c.unfinished = c.boot.continueReplay() || c.unfinished
 	c.unfinished = c.queries.serveDue() || c.unfinished
 	c.completeRestored()
+	c.members.presumeProgress()
 	c.outgoing.countWindows()
 	c.announceShortage()
 	c.shared.isCatchingUp.Store(c.repair.hasLargeTransfer())
@@ -456,6 +457,8 @@ type env struct {
 	didSetAside bool
 	// moved lists the tables that the last step found to have moved to another epoch.
 	moved []Moved
+	// largeSent lists the large payloads of this step; see member_progress.go.
+	largeSent []largePayload
 }
 
 func runInOrder(n int, do func(i int)) {
@@ -476,7 +479,12 @@ func runConcurrently(n int, do func(i int)) {
 	wg.Wait()
 }
 
-func (en *env) do(e Effect) { en.out = append(en.out, e) }
+func (en *env) do(e Effect) {
+	if t, isFrame := e.(Transmit); isFrame {
+		en.maybeAnnounce(t)
+	}
+	en.out = append(en.out, e)
+}
 
 func (en *env) send(to clock.Actor, lane int, frame []byte) {
 	if en.maySend(frameKind(frame[1])) {

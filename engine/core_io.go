@@ -172,6 +172,9 @@ func (c *Core) receive(e Arrived) {
 	if p, known := c.members.peers[from]; known {
 		p.heard = c.now
 		p.reachability.note(kind)
+		if len(e.Payload) >= largePayloadBytes {
+			c.members.noteLargeData(p, true)
+		}
 		if !isAcceptedWhenStandalone(kind) {
 			p.standaloneSince = time.Time{} // it is no longer standalone, though its hello does not say so yet
 		}

@@ -160,6 +160,7 @@ func (h *home) tick() {
 	h.handoff.tick()
 	h.tables.tick()
 	h.large.tick()
+	h.requesters.prolongAwaited()
 	h.requesters.expire()
 	h.due, h.dueAtTick = append(h.due, h.dueAtTick...), nil
 	h.due = append(h.due, h.leases.expire(h.now, h.members.isConnected, h.isLate)...)
@@ -295,6 +296,7 @@ func (h *home) confirm(t *table, r *request, a answer, observer Observer) {
 	h.release(r)
 	noticeConflicts(r.ws, a.done, func(key string) { h.conflicts.noticeConflict(t, key) })
 	w := newWaiter(t, r.ws, a.done, r.Level, max(h.shared.cfg.AckTimeout-h.now.Sub(r.arrived), h.shared.cfg.AckTimeout/2))
+	w.followsProgress = true
 	w.done = func(acked int, err error) {
 		observer.Confirmed(acked, err)
 		a.acked, a.err = acked, err
@@ -503,10 +505,14 @@ type receivedRequest struct {
 
 	keys   []string
 	answer *answerFrame // nil until it is decided
-	// resendAt is the earliest time to send the answer again, and until is when it is dropped.
-	resendAt, until time.Time
-	retainedBytes   int64
+	// resend says when the answer may be sent again, and until is when it is dropped.
+	resend        resendTimer
+	until         time.Time
+	retainedBytes int64
 }
+
+// awaitsAcks reports whether the request has been applied, and its answer waits for the members.
+func (one *receivedRequest) awaitsAcks() bool { return one.isDecided && one.answer == nil }
 
 func (rs *requesters) onRequest(from clock.Actor, f requestFrame) error {
 	a := rs.by[from]
@@ -582,20 +588,37 @@ func (rs *requesters) read(from clock.Actor, f requestFrame) (*receivedRequest, 
 // maybeAnswer sends the answer, if there is one, with the local versions of the keys. Refusals
 // carry them too.
 func (rs *requesters) maybeAnswer(one *receivedRequest) {
-	if one.answer == nil || rs.now.Before(one.resendAt) {
+	if one.answer == nil || !one.resend.isDue(rs.now, rs.members.peers[one.Asker]) {
 		return
 	}
 	f := *one.answer
 	f.Number, f.Retirements, f.Objects = one.Number, rs.retirement.digest, rs.pack(one.Table, one.Epoch, one.keys, one.Asker)
-	if f.result != nil {
-		one.resendAt = rs.now.Add(rs.transmit(one.Asker, frameBatchAnswer, batchAnswerFrame{Answer: f, Result: *f.result}))
-		return
+	var transit time.Duration
+	switch {
+	case f.result != nil:
+		transit = rs.transmit(one.Asker, frameBatchAnswer, batchAnswerFrame{Answer: f, Result: *f.result})
+	case f.dots != nil:
+		transit = rs.transmit(one.Asker, frameEditAnswer, editAnswerFrame{Answer: f, Dots: f.dots})
+	default:
+		transit = rs.transmit(one.Asker, frameAnswer, f)
 	}
-	if f.dots != nil {
-		one.resendAt = rs.now.Add(rs.transmit(one.Asker, frameEditAnswer, editAnswerFrame{Answer: f, Dots: f.dots}))
-		return
+	one.resend = newResendTimer(rs.now, transit, 0)
+}
+
+// prolongAwaited keeps the requests whose acknowledgements are slow to come, and their requesters waiting.
+func (rs *requesters) prolongAwaited() {
+	for _, p := range rs.members.sorted {
+		a := rs.by[p.actor]
+		if a == nil {
+			continue
+		}
+		for _, one := range a.requests {
+			if one.awaitsAcks() && rs.now.Sub(one.arrived) >= rs.shared.cfg.AckTimeout/2 {
+				one.until = rs.now.Add(answerRetention)
+				rs.members.reportWaiting(p)
+			}
+		}
 	}
-	one.resendAt = rs.now.Add(rs.transmit(one.Asker, frameAnswer, f))
 }
 
 // shutdownNotice lists the requests of a member that were decided here.

@@ -173,7 +173,7 @@ type forwardedRequest struct {
 	redirects      int                 // receivers tried since the request was last parked
 	versionsBefore [][]replica.Version // the local versions of the keys when it was created
 	began          time.Time
-	resendAt       time.Time
+	resend         resendTimer
 	local          *request // set if this node is the home
 }
 
@@ -330,7 +330,7 @@ func (fw *forwarder) sendRequest(r *forwardedRequest) {
 
 func (fw *forwarder) transmitRequest(r *forwardedRequest, kind frameKind, msg any) {
 	kind, msg = fw.shared.forUser(r.call.user, kind, msg)
-	r.resendAt = fw.now.Add(resendAfter + fw.members.answerDelay(r.home) + fw.transmit(r.home, kind, msg))
+	r.resend = newResendTimer(fw.now, fw.transmit(r.home, kind, msg), resendAfter+fw.members.answerDelay(r.home))
 }
 
 // onAnswer merges the home's versions before the client gets the answer.
@@ -448,6 +448,7 @@ func (fw *forwarder) maybeReleaseLease(e *forwardedCall) {
 // parked requests.
 func (fw *forwarder) tick() {
 	for _, r := range fw.inFlight() {
+		fw.extend(r)
 		isOver := fw.stopped || !fw.members.isReachable(r.home) || !fw.now.Before(r.call.deadline)
 		switch {
 		case r.home == fw.shared.cfg.Actor: // the local home always answers
@@ -455,7 +456,7 @@ func (fw *forwarder) tick() {
 			fw.complete(r, answer{err: errUnanswered})
 		case isOver:
 			fw.complete(r, answer{err: errNotHome})
-		case !fw.now.Before(r.resendAt):
+		case r.resend.isDue(fw.now, fw.members.peers[r.home]):
 			fw.sendRequest(r)
 		}
 	}
@@ -463,6 +464,19 @@ func (fw *forwarder) tick() {
 	fw.parked = nil
 	for _, r := range parked {
 		fw.route(r, nil)
+	}
+}
+
+// extend moves the deadline of a write while its request or the answer is on a slow link, or its home waits for another
+// member. A batch of Redis commands has told the home its own timeout.
+func (fw *forwarder) extend(r *forwardedRequest) {
+	home := fw.members.peers[r.home]
+	mayExtend := r.call.writes() && r.call.batch == nil && fw.now.Sub(r.began) < maxProgressWait
+	if home == nil || !mayExtend {
+		return
+	}
+	if deadline := home.progress.inEitherDirection(fw.now).Add(fw.shared.cfg.AckTimeout); deadline.After(r.call.deadline) {
+		r.call.deadline = deadline
 	}
 }
 

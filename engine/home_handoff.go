@@ -331,7 +331,7 @@ func (hr *handoffReads) checkReachability() {
 		case p.isStandalone() || !hr.members.boot.ready || hr.stopped || hr.wasPaused():
 			*h = reachability{}
 		case hr.now.Sub(h.asked) >= resendAfter+hr.members.answerDelay(p.actor):
-			h.asked, h.isUnresponsive = hr.now, hr.now.Sub(h.since) > hr.failureTimeout(p)
+			h.asked, h.isUnresponsive = hr.now, hr.now.Sub(h.since) > hr.answerTimeout(p, h.since)
 			hr.transmit(p.actor, frameHandoff, handoffFrame{})
 		}
 	}

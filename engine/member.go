@@ -80,6 +80,8 @@ type membership struct {
 	// link has been down although a peer reaches its other end.
 	links          links
 	suspectedSince map[suspectedLink]time.Time
+	// reportedSlowLink is when this node has last told all members that large data are arriving slowly.
+	reportedSlowLink time.Time
 }
 
 // peer is one connected member.
@@ -112,6 +114,7 @@ type peer struct {
 	reachability           reachability
 	roundTrips             roundTrips
 	pulls                  pullProgress
+	progress               progress
 	// chunks limits the repair chunks in flight to the peer, which confirms each by pulling the
 	// next. answered is when the latest of this node's pulls that the peer has answered was sent.
 	// arriving is when the peer last delivered a part of a mutation frame that is still incomplete.
@@ -124,7 +127,7 @@ func newMembership() membership {
 }
 
 // hear notes that part of a large payload has arrived from a peer. This keeps the peer and the
-// transfers from it alive.
+// transfers from it alive, and its writers waiting.
 func (m *membership) hear(e Heard) {
 	actor, err := clock.ParseActor(e.From)
 	p, known := m.peers[actor]
@@ -132,6 +135,7 @@ func (m *membership) hear(e Heard) {
 		return
 	}
 	p.heard = m.now
+	m.noteLargeData(p, false)
 	if e.Lane == LaneBulk {
 		m.repair.extendTransfers(actor)
 		m.boot.noteAnswer(actor)
@@ -364,7 +368,7 @@ func (m *membership) excuseOwnPause() {
 
 func (m *membership) expirePeers() {
 	for _, p := range slices.Clone(m.sorted) {
-		if m.now.Sub(p.heard) > m.failureTimeout(p) {
+		if m.isSilent(p) {
 			m.removePeer(p)
 			m.noteSilentNewcomer(p)
 		}
@@ -525,9 +529,14 @@ func (c *Core) receiveEarly(from clock.Actor) {
 	}
 }
 
-// expireEarly drops the frames that no hello has followed.
+// expireEarly drops the frames that no hello has followed. That may wait behind many large ones on a slow link.
 func (c *Core) expireEarly() {
-	c.early.take(func(f earlyFrame) bool { return c.now.Sub(f.at) > c.shared.cfg.SuspectAfter })
+	c.early.take(func(f earlyFrame) bool {
+		if len(f.Payload) >= largePayloadBytes {
+			return c.now.Sub(f.at) > maxPresumedTime
+		}
+		return c.now.Sub(f.at) > c.shared.cfg.SuspectAfter
+	})
 }
 
 // take removes and returns the frames that which selects.

@@ -417,7 +417,7 @@ func (r *repairs) nextDue() int {
 // to that peer before.
 func (r *repairs) confirmChunk(s *servedTransfer) {
 	if to, connected := r.members.peers[s.id.to]; connected {
-		to.chunks.confirm(s.chunk)
+		to.confirmIn(&to.chunks, s.chunk, r.now)
 	}
 }
 

@@ -73,6 +73,7 @@ const (
 	framePatches
 	frameRefusal
 	frameReports
+	frameProgress
 )
 
 // frames gives each kind of frame its name in traces, and its receiver. No receiver may call
@@ -140,6 +141,7 @@ var frames = [...]struct {
 	framePrefixQuery: {"prefix query", func(c *Core) receiver { return on(c, c.queries.onPrefixQuery) }},
 	frameRefusal:     {"refusal", func(c *Core) receiver { return on(c, c.conflicts.onRefusal) }},
 	frameReports:     {"reports", func(c *Core) receiver { return on(c, c.conflicts.onReports) }},
+	frameProgress:    {"progress", func(c *Core) receiver { return on(c, c.members.onProgress) }},
 }
 
 // FrameName names the kind of a payload, for traces.

@@ -158,6 +158,7 @@ func goldenFrames() []struct {
 			Table: "boards", Epoch: 2, Key: []byte{'k', 0xff}, Place: []byte("[]"), Outcome: kv.OverlapLost,
 			Loser: reports.Side{User: "anna", Value: []byte("1")}, Winner: reports.Side{User: "ben", IsRemoved: true},
 		}}}}},
+		{"progress", frameProgress, progressFrame{IsAnnouncement: true}},
 	}
 }
 
@@ -210,6 +211,8 @@ func TestFramesReadBackAreWhatWasSent(t *testing.T) {
 			back, err = decode[notedRequestFrame](c, body)
 		case frameEditAnswer:
 			back, err = decode[editAnswerFrame](c, body)
+		case frameProgress:
+			back, err = decode[progressFrame](c, body)
 		case frameReports:
 			back, err = decode[reportsFrame](c, body)
 		case frameRefusal:

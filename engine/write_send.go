@@ -17,7 +17,8 @@ import (
 const (
 	// frameBytes is the size at which a mutation frame is full.
 	frameBytes = 256 << 10
-	// sentRetention is how long a sent frame is remembered, so that a late ack still counts.
+	// sentRetention is how long a sent frame is remembered, so that a late ack still counts. The time in the queue of
+	// a slow link comes on top.
 	sentRetention = 10 * time.Second
 )
 
@@ -319,13 +320,25 @@ func (o *outgoing) forgetSent(member clock.Actor) {
 // expireSent forgets frames that were not acknowledged in time. Repair delivers their contents.
 func (o *outgoing) expireSent() {
 	for seq, s := range o.sent {
-		if o.now.Sub(s.at) > sentRetention {
+		switch age := o.now.Sub(s.at); {
+		case age > sentRetention/2 && o.isQueued(seq, s):
+			s.at = o.now
+		case age > sentRetention:
 			delete(o.sent, seq)
 		}
 	}
 	o.expireWindows()
 	o.tickParked()
 	o.buffer, o.encoded = replica.Buffer{}, nil // release any large values
+}
+
+// isQueued reports whether a frame is still on its way to a member that makes progress.
+func (o *outgoing) isQueued(sequence uint64, s *sentFrame) bool {
+	return slices.ContainsFunc(s.missing, func(a clock.Actor) bool {
+		p := o.members.peers[a]
+		isInWindow := p != nil && len(p.window.frames) > 0 && p.window.frames[0].sequence <= sequence
+		return isInWindow && o.now.Sub(p.progress.last(o.now)) <= sentRetention
+	})
 }
 
 // pendingAcks collects the acknowledgements that the current step owes to the senders of mutations.
@@ -436,7 +449,7 @@ func (o *outgoing) confirmed(from clock.Actor, f ackFrame, note func(sentGroup))
 		}
 	}
 	if p, ok := o.members.peers[from]; ok {
-		p.window.confirm(last)
+		p.confirmIn(&p.window, last, o.now)
 	}
 	o.ackTracker.checkWaiters(touched)
 }
@@ -492,9 +505,11 @@ func (w *window) confirm(sequence uint64) {
 }
 
 // expire frees frames that are old enough to count as lost, and reports whether the peer has just
-// fallen behind.
-func (w *window) expire(now time.Time) (fallsBehind bool) {
-	w.free(func(f windowFrame) bool { return now.Sub(f.at) > sentRetention })
+// fallen behind. lastProgress is when the peer has last made any.
+func (w *window) expire(now, lastProgress time.Time) (fallsBehind bool) {
+	if now.Sub(lastProgress) > sentRetention {
+		w.free(func(f windowFrame) bool { return now.Sub(f.at) > sentRetention })
+	}
 	fallsBehind = !w.behind && !w.full.IsZero() && now.Sub(w.full) > windowTimeout
 	w.behind = w.behind || fallsBehind
 	return fallsBehind
@@ -525,7 +540,7 @@ func (o *outgoing) expireWindows() {
 	for _, p := range o.members.sorted {
 		p.window.limit = o.shared.windowLimit()
 		p.window.noteFull(o.now)
-		if p.window.expire(o.now) {
+		if p.window.expire(o.now, p.progress.last(o.now)) {
 			o.reportBehind(p)
 		}
 		o.maybeSkipOtherSite(p)

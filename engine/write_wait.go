@@ -57,9 +57,14 @@ type waiter struct {
 	isStaged bool
 	// isRemoval is set if the writes only delete keys.
 	isRemoval bool
-	// timeout bounds the wait; deadline is set when the wait begins.
-	timeout  time.Duration
-	deadline time.Time
+	// timeout bounds the wait. If followsProgress is set, it counts from the last progress of a member that lacks the dots;
+	// see member_progress.go. began and deadline are set when the wait begins.
+	timeout         time.Duration
+	followsProgress bool
+	began, deadline time.Time
+	// numLacking is how many dots the members lacked in all at the time counted, or 0 before the first count.
+	numLacking int
+	counted    time.Time
 	// done is called once, from the step, with the number of members that have all dots, including
 	// this one.
 	done func(acked int, err error)
@@ -100,7 +105,7 @@ func newWaiter(t *table, ws []replica.Write, done []replica.Written, level kv.Ac
 
 // await registers a waiter, unless it is satisfied already.
 func (tr *ackTracker) await(w *waiter) {
-	w.deadline = tr.now.Add(w.timeout)
+	w.began, w.counted, w.deadline = tr.now, tr.now, tr.now.Add(w.timeout)
 	slices.SortStableFunc(w.dots, func(a, b waitDot) int { return catalogue.ComparePartitions(a.p.id, b.p.id) })
 	if tr.checkWaiter(w) {
 		return
@@ -118,6 +123,9 @@ func (tr *ackTracker) checkWaiter(w *waiter) bool {
 	if w.over {
 		return true
 	}
+	if w.followsProgress && tr.now.Sub(w.counted) >= slowLinkInterval {
+		tr.extend(w)
+	}
 	acked, enough := tr.countAcks(w)
 	switch {
 	case enough && tr.isAtHome(w):
@@ -128,6 +136,43 @@ func (tr *ackTracker) checkWaiter(w *waiter) bool {
 		tr.end(w, acked, kv.ErrNotAcknowledged)
 	}
 	return w.over
+}
+
+// extend moves the deadline of a waiter if a member that it needs has made progress.
+func (tr *ackTracker) extend(w *waiter) {
+	last, numLacking := w.began, 0
+	for _, p := range tr.members.sorted {
+		if !tr.counts(p, w) {
+			continue
+		}
+		n := tr.numLacked(p.actor, w)
+		if at := p.progress.last(tr.now); n > 0 && at.After(last) {
+			last = at
+		}
+		numLacking += n
+	}
+	if numLacking < w.numLacking {
+		last = tr.now
+	}
+	w.numLacking, w.counted = numLacking, tr.now
+	if last.Sub(w.began) < maxProgressWait && last.Add(w.timeout).After(w.deadline) {
+		w.deadline = last.Add(w.timeout)
+	}
+}
+
+func (tr *ackTracker) numLacked(member clock.Actor, w *waiter) (n int) {
+	for _, d := range w.dots {
+		if tr.lacks(member, w, d) {
+			n++
+		}
+	}
+	return n
+}
+
+// counts reports whether a peer's ack can count for a waiter.
+func (tr *ackTracker) counts(p *peer, w *waiter) bool {
+	isOutsideScope := w.isPerSite && w.level != kv.AckRemote && !tr.isInSite(p)
+	return (p.hello.HasDisk || !w.onDisk) && !isOutsideScope
 }
 
 // end completes a waiter. If the write must be durable, the writer is answered only once it is on
@@ -178,8 +223,7 @@ func (tr *ackTracker) countAcks(w *waiter) (acked int, enough bool) {
 	all := true
 	for _, p := range tr.members.sorted {
 		switch {
-		case w.onDisk && !p.hello.HasDisk:
-		case w.isPerSite && w.level != kv.AckRemote && !tr.isInSite(p):
+		case !tr.counts(p, w):
 		case tr.knows(p.actor, w):
 			acked += tr.weight(p.actor, w)
 		case tr.boot.awaits(p) && !p.isCopying && !w.isExcused(p):
@@ -233,7 +277,7 @@ const overdueAfter = time.Second
 // isOverdue reports whether a writer to p has waited overdueAfter for an ack from member.
 func (tr *ackTracker) isOverdue(member clock.Actor, p *partition) bool {
 	return slices.ContainsFunc(tr.waiters[p], func(w *waiter) bool {
-		return !w.over && w.timeout-w.deadline.Sub(tr.now) >= overdueAfter && !tr.knows(member, w)
+		return !w.over && tr.now.Sub(w.began) >= overdueAfter && !tr.knows(member, w)
 	})
 }
 
