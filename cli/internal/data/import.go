@@ -66,11 +66,7 @@ func (sh *commands) putFrom(c *cli.Context, opts []rest.WriteOption) error {
 		bar := sh.newImportCounter(c, source)
 		err := errors.Join(b.read(layout.entries(&shell.CountingReader{Reader: source, Bar: bar})), source.Close())
 		bar.Stop()
-		noun := "entries"
-		if b.done == 1 {
-			noun = "entry"
-		}
-		sh.Notef("put %d %s into %s", b.done, noun, args[0])
+		sh.Notef("%s", b.summary(args[0]))
 		layout.printPeerNotes()
 		sh.noteExpiredRows(b)
 		if b.needsUniqueKeys && b.stored.isIncomplete {
@@ -162,8 +158,10 @@ type batcher struct {
 	batch                       []importEntry
 	at                          map[string]int
 	gathered, size, first, last int
-	// live counts the gathered rows that have not expired, and done the rows stored so far.
-	live, done int
+	// live counts the gathered rows that have not expired, and done the rows stored so far. perhapsDone counts
+	// those of the failed requests that may have been applied.
+	live, done, perhapsDone int
+	outcomes                outcomes
 	// expired counts the rows that were skipped because they had expired. cancelling counts those
 	// among them that repeat an earlier key of the file. unchecked counts those for which this is
 	// unknown, because the set of stored keys was full.
@@ -310,8 +308,10 @@ func (b *batcher) flush() error {
 		return nil
 	}
 	live := slices.DeleteFunc(slices.Clone(b.batch), func(item importEntry) bool { return item.isExpired })
-	if stored, err := b.storeInParts(live, lineRange(b.first, b.last)); err != nil {
-		b.done += stored
+	b.outcomes = outcomes{}
+	if err := b.storeInParts(live, lineRange(b.first, b.last)); err != nil {
+		b.done += b.outcomes.count(live, isStored)
+		b.perhapsDone = b.outcomes.count(live, perhapsStored)
 		return err
 	}
 	b.done += b.live
@@ -341,31 +341,29 @@ func (b *batcher) removeCancelled() error {
 	return b.remove(cancelled)
 }
 
-// storeInParts stores entries, whose range of lines is given for errors. After an error it returns
-// the number of those that it has stored.
+// storeInParts stores entries, whose range of lines is given for errors.
 //
 // A node may refuse a batch because it is too large, for its memory or with its index rows, or because
 // of one entry. Both halves are then stored separately, so the second case ends at that entry's line,
 // with all earlier ones stored.
-func (b *batcher) storeInParts(items []importEntry, lines string) (stored int, _ error) {
+func (b *batcher) storeInParts(items []importEntry, lines string) error {
 	err := b.storeByTTL(items)
 	switch {
 	case err == nil:
-		return len(items), nil
+		return nil
 	case !slices.ContainsFunc([]error{kv.ErrTxnTooLarge, rest.ErrRequestTooLarge, kv.ErrDuplicate, kv.ErrValueTooLarge, kv.ErrInvalidValue},
 		func(refusal error) bool { return errors.Is(err, refusal) }):
-		return 0, fmt.Errorf("put %s: %w", lines, err)
+		return fmt.Errorf("put %s: %w", lines, err)
 	case len(items) == 1:
-		return 0, b.handleRefusal(items[0], err)
+		return b.handleRefusal(items[0], err)
 	}
 	slices.SortStableFunc(items, func(x, y importEntry) int { return cmp.Compare(x.line, y.line) })
 	for half := range slices.Chunk(items, (len(items)+1)/2) {
-		n, err := b.storeInParts(half, lineRange(half[0].line, half[len(half)-1].line))
-		if stored += n; err != nil {
-			return stored, err
+		if err := b.storeInParts(half, lineRange(half[0].line, half[len(half)-1].line)); err != nil {
+			return err
 		}
 	}
-	return stored, nil
+	return nil
 }
 
 // handleRefusal returns the error with which a refused entry stops the import, or nil if the import continues.
@@ -406,9 +404,9 @@ func (b *batcher) errOfRefusals() error {
 // storeByTTL sends one request per distinct TTL, since a request carries only one. Converting TTLs
 // to expiry times instead would make them depend on this machine's clock.
 func (b *batcher) storeByTTL(items []importEntry) error {
-	groups := map[time.Duration][]kv.KV{}
+	groups := map[time.Duration][]importEntry{}
 	for _, item := range items {
-		groups[item.ttl] = append(groups[item.ttl], item.KV)
+		groups[item.ttl] = append(groups[item.ttl], item)
 	}
 	var (
 		requests sync.WaitGroup
@@ -420,7 +418,7 @@ func (b *batcher) storeByTTL(items []importEntry) error {
 			break
 		}
 		requests.Go(func() {
-			if err := b.store(group, ttl); err != nil {
+			if err := b.storeGroup(group, ttl); err != nil {
 				failure.CompareAndSwap(nil, &err)
 			}
 			<-slots
@@ -428,6 +426,17 @@ func (b *batcher) storeByTTL(items []importEntry) error {
 	}
 	requests.Wait()
 	return *cmp.Or(failure.Load(), new(error))
+}
+
+// storeGroup sends one request, and notes its outcome.
+func (b *batcher) storeGroup(items []importEntry, ttl time.Duration) error {
+	batch := make([]kv.KV, len(items))
+	for i, item := range items {
+		batch[i] = item.KV
+	}
+	err := b.store(batch, ttl)
+	b.outcomes.note(items, err)
+	return err
 }
 
 // lineRange describes a range of lines for an error message.

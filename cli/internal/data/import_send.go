@@ -47,7 +47,11 @@ func (s *batchSender) put(ctx context.Context, batch []kv.KV, ttl time.Duration)
 	if ttl != 0 {
 		opts = append(slices.Clip(opts), rest.WithTTL(ttl))
 	}
-	return s.send(ctx, func(ctx context.Context) (kv.Written, error) { return s.client.Put(ctx, s.table, batch, opts...) })
+	size := 0
+	for _, item := range batch {
+		size += len(item.Key) + len(item.Value)
+	}
+	return s.send(ctx, size, func(ctx context.Context) (kv.Written, error) { return s.client.Put(ctx, s.table, batch, opts...) })
 }
 
 // remove deletes keys. Of the command's write options, only --ack applies.
@@ -56,35 +60,35 @@ func (s *batchSender) remove(ctx context.Context, keys []string) error {
 	if s.command.IsSet("ack") {
 		opts = append(opts, rest.WithAck(kv.AckLevel(s.command.String("ack"))))
 	}
-	return s.send(ctx, func(ctx context.Context) (kv.Written, error) { return s.client.Delete(ctx, s.table, keys, opts...) })
+	return s.send(ctx, 0, func(ctx context.Context) (kv.Written, error) { return s.client.Delete(ctx, s.table, keys, opts...) })
 }
 
 // isBag reports whether the table is a bag.
 func (s *batchSender) isBag(ctx context.Context) (bool, error) {
 	var info kv.TableInfo
-	err := s.send(ctx, func(ctx context.Context) (_ kv.Written, err error) {
+	err := s.send(ctx, 0, func(ctx context.Context) (_ kv.Written, err error) {
 		info, err = s.client.Table(kv.WithCallOptions(ctx, kv.CallOptions{}), s.table)
 		return kv.Written{}, err
 	})
 	return kinds.Has(info.Options, kinds.ManyValues), err
 }
 
-// send performs a write, with an idempotency key unless the table has refused one.
-func (s *batchSender) send(ctx context.Context, write func(context.Context) (kv.Written, error)) error {
+// send performs a write of about size bytes, with an idempotency key unless the table has refused one.
+func (s *batchSender) send(ctx context.Context, size int, write func(context.Context) (kv.Written, error)) error {
 	if !s.isSharded.Load() {
-		if err := s.sendWithKey(ctx, rand.Text(), write); !errors.Is(err, kv.ErrUnsupported) {
+		if err := s.sendWithKey(ctx, rand.Text(), size, write); !errors.Is(err, kv.ErrUnsupported) {
 			return err
 		}
 		s.isSharded.Store(true) // if something else is unsupported, the next attempt ends the import
 	}
-	return s.sendWithKey(ctx, "", write)
+	return s.sendWithKey(ctx, "", size, write)
 }
 
 // sendWithKey performs a write. If the first attempt fails, all retries share one further --timeout.
-func (s *batchSender) sendWithKey(ctx context.Context, key string, write func(context.Context) (kv.Written, error)) error {
+func (s *batchSender) sendWithKey(ctx context.Context, key string, size int, write func(context.Context) (kv.Written, error)) error {
 	options := kv.CallOptions{IdempotencyKey: key, Report: func(kv.VersionInfo) { s.isStrong.Store(true) }}
 	attempt := func(ctx context.Context) error {
-		ctx, cancel := shell.WithTimeout(kv.WithCallOptions(ctx, options), s.command)
+		ctx, cancel := shell.WithTimeoutForSize(kv.WithCallOptions(ctx, options), s.command, size)
 		defer cancel()
 		written, err := write(ctx)
 		for _, n := range written.Replaced {
@@ -93,14 +97,14 @@ func (s *batchSender) sendWithKey(ctx context.Context, key string, write func(co
 		return err
 	}
 	if err := attempt(ctx); err != nil {
-		return s.retry(ctx, attempt, err)
+		return s.retry(ctx, size, attempt, err)
 	}
 	return nil
 }
 
 // retry makes further attempts after one has failed with err.
-func (s *batchSender) retry(ctx context.Context, attempt func(context.Context) error, err error) error {
-	retries, cancel := shell.WithTimeout(ctx, s.command)
+func (s *batchSender) retry(ctx context.Context, size int, attempt func(context.Context) error, err error) error {
+	retries, cancel := shell.WithTimeoutForSize(ctx, s.command, size)
 	defer cancel()
 	isUnwritten := errors.Is(err, kv.ErrOverloaded)
 	for pause := firstRetryPause; err != nil && s.mayRetry(retries, err); pause = wait.NextPause(pause, firstRetryPause, longestRetryPause) {
@@ -110,10 +114,12 @@ func (s *batchSender) retry(ctx context.Context, attempt func(context.Context) e
 		switch again := attempt(retries); {
 		case again == nil:
 			return nil
+		case retries.Err() != nil && !mayBeApplied(err) && mayBeApplied(again):
+			err = fmt.Errorf("%w; %w", err, errEarlierAttempt) // the time has run out during a retry
 		case retries.Err() == nil && (isUnwritten || s.isSharded.Load()): // a sharded table is retried only if nothing was written
 			err, isUnwritten = again, errors.Is(again, kv.ErrOverloaded)
 		case retries.Err() == nil: // After a timeout the earlier error is kept, because it names the cause.
-			err = fmt.Errorf("%w; an earlier attempt may have been applied", again)
+			err = fmt.Errorf("%w; %w", again, errEarlierAttempt)
 		}
 	}
 	return err

@@ -161,6 +161,16 @@ func WithTimeout(ctx context.Context, c *cli.Context) (context.Context, context.
 	return context.WithCancel(ctx)
 }
 
+// WithTimeoutForSize is WithTimeout for a write of many bytes. Unless the user has set --timeout, it adds their time on a
+// link of 256 kbit/s between two nodes.
+func WithTimeoutForSize(ctx context.Context, c *cli.Context, size int) (context.Context, context.CancelFunc) {
+	const timePerByte = 32 * time.Microsecond
+	if c.IsSet("timeout") {
+		return WithTimeout(ctx, c)
+	}
+	return context.WithTimeout(ctx, c.Duration("timeout")+time.Duration(size)*timePerByte)
+}
+
 // withCallOptions returns the command's context with the call options from its flags.
 func (sh *Shell) withCallOptions(c *cli.Context) (context.Context, error) {
 	read := c.String("read")
