@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"time"
 
@@ -16,9 +17,8 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// Records name the dots of their table, so they cannot follow a key into a backup or another table.
-// Siblings without them can be merged only if they have one common base. A resolved key of a three-way
-// table is therefore copied as its result.
+// Records name the dots of their table, so they cannot follow a key into a backup or another table. A resolved
+// key of a three-way table is therefore copied as its result, and an unresolved one with its plan (merge/saved.go).
 
 // copyWait is how long a copy waits for a key that is unavailable. By then the search for a missing
 // record has ended.
@@ -26,7 +26,29 @@ const copyWait = 10 * time.Second
 
 // copyMerged returns the copy of a key of a three-way table, or nil if readers see no value, and the
 // context of what it has copied.
-func (e *Engine) copyMerged(ctx context.Context, t *table, key string) (*archive.Entry, clock.Context, error) {
+func (e *Engine) copyMerged(ctx context.Context, t *table, key string) (out *archive.Entry, seen clock.Context, err error) {
+	isComplete := func() bool {
+		out, seen, err = e.copyAsItIs(ctx, t, key)
+		return !errors.Is(err, merge.ErrIncomplete) && !errors.Is(err, errHistoryMissing)
+	}
+	for range readAttempts {
+		if isComplete() {
+			return out, seen, err
+		}
+		if errors.Is(err, merge.ErrIncomplete) { // otherwise a write has just replaced the siblings
+			break
+		}
+	}
+	// A disabled handler has made no plan, so nobody has asked the members for the missing records.
+	if e.fetchRecords(ctx, t, key, isComplete) || out == nil {
+		return out, seen, err
+	}
+	return out, seen, nil // this cluster cannot merge the siblings either
+}
+
+// copyAsItIs is copyMerged with the records that this node has. If those do not suffice, it returns the copy without
+// edits, and the error of the plan.
+func (e *Engine) copyAsItIs(ctx context.Context, t *table, key string) (*archive.Entry, clock.Context, error) {
 	var shown kv.Entry
 	r, err := e.readAvailable(ctx, &shown, t, key, copyWait)
 	switch {
@@ -52,7 +74,31 @@ func (e *Engine) copyMerged(ctx context.Context, t *table, key string) (*archive
 		}
 		setOrigin(out, from)
 	}
-	return out, contextOf(r.seen), nil
+	out.Edits, err = e.shared.copyEdits(t, key, r.versions, versions)
+	return out, contextOf(r.seen), err
+}
+
+// copyEdits returns the edits that merge the versions all, of which readers see the siblings. The errors are
+// merge.ErrIncomplete and errHistoryMissing.
+func (sh *sharedState) copyEdits(t *table, key string, all, siblings []replica.Version) ([]archive.Edit, error) {
+	job, _ := sh.job(t, key, t.readable(key, replica.Canonical(all)))
+	if job.planned == nil || len(siblings) < 2 {
+		return nil, nil
+	}
+	plan, _, err := job.plan()
+	switch {
+	case errors.Is(err, merge.ErrIncomplete), errors.Is(err, errHistoryMissing):
+		return nil, err
+	case err != nil:
+		return nil, nil //nolint:nilerr // no handler will ever get these siblings
+	case job.rules.skipsDeletedCreations:
+		plan = merge.SkipDeletedCreations(plan)
+	}
+	shown := make([]merge.Version, len(siblings))
+	for i, v := range siblings {
+		shown[i] = v.ForMerge()
+	}
+	return archivedEdits(plan.Save(shown, job.rules.Rules), shown), nil
 }
 
 // resultAsVersion returns one version that stands for siblings, which must be in canonical order.

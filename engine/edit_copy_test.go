@@ -102,9 +102,9 @@ func TestBackupHasTheSiblingsOfAnUnresolvedKey(t *testing.T) {
 		restoreAt(t, to, a)
 		_, err = to.Rollback(t.Context(), "carts")
 		require.NoError(t, err)
-		require.Equal(t, "13", string(get(t, to, "simple").Value), "two edits of one value need no records")
+		require.Equal(t, "13", string(get(t, to, "simple").Value))
 		e := get(t, to, "k")
-		require.Equal(t, kv.Failed, e.State, "nothing is guessed")
+		require.Equal(t, "16", string(e.Value))
 		require.Len(t, e.Siblings, 3)
 	})
 }

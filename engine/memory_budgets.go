@@ -205,6 +205,7 @@ func (e *Engine) countCopy(entry *archive.Entry) (bytes int64) {
 	if entry == nil {
 		return 0
 	}
+	bytes = int64(entry.EditBytes())
 	for i := range entry.Versions {
 		bytes += int64(len(entry.Versions[i].Value))
 	}

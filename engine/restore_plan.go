@@ -211,9 +211,12 @@ func (o *restoration) measure(e *archive.Entry) {
 	w := restoredWrite(*e)
 	if end := replica.ExpiryOf(w.Fork.Siblings); end.IsNever() || end.UnixMilli() > o.shared.time().UnixMilli() {
 		o.measureMemory(&w)
-		o.current.memory += int64(len(e.Notes().Stamps) + len(e.Notes().Writers))
+		o.current.memory += int64(len(e.Notes().Stamps) + len(e.Notes().Writers) + memoryOfEdits(e))
 		if o.current.Options.Storage == kv.OnDisk {
 			o.current.disk.add(w.Key, w.Fork.Siblings)
+			for _, edit := range w.Fork.Edits {
+				o.current.disk.add(w.Key, []replica.Version{{Value: edit.Base.Bytes}})
+			}
 		}
 	}
 }

@@ -367,7 +367,7 @@ func (o *restoration) swapFilled(ctx context.Context) error {
 		t.state, t.staged, o.hasReplaced = whole, nil, o.hasReplaced || swaps[i].replaces
 	}
 	o.engine.wakeLoop()
-	if _, err := o.engine.awaitWaiter(ctx, &waiter{dots: dots, level: kv.AckAll, timeout: restoreTimeout}); err != nil {
+	if _, err := o.engine.awaitWaiter(ctx, restoreWaiter(dots, false)); err != nil {
 		return err
 	}
 	for i, t := range filled {

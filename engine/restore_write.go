@@ -262,8 +262,13 @@ func (r contentRestorer) add(ctx context.Context, entries []archive.Entry) error
 
 // Writing the keys of a restore, in batches.
 
-// restoreTimeout is how long the members may take to acknowledge one restored batch.
+// restoreTimeout is how long a member may make no progress with one restored batch.
 const restoreTimeout = time.Minute
+
+// restoreWaiter returns a waiter until all connected members have the dots.
+func restoreWaiter(dots []waitDot, isStaged bool) *waiter {
+	return &waiter{dots: dots, level: kv.AckAll, timeout: restoreTimeout, followsProgress: true, isStaged: isStaged}
+}
 
 // target returns the table that gets the keys of the current one in the backup.
 func (o *restoration) target() (*table, error) {
@@ -283,6 +288,9 @@ func (o *restoration) target() (*table, error) {
 // add appends a key to the batch, unless that would change nothing. A write without siblings stands for a key
 // of which only the receipts are restored.
 func (o *restoration) add(ctx context.Context, e *archive.Entry) error {
+	if !o.engine.shared.store.understands(level17) {
+		reduceToLevel16(e)
+	}
 	w, count := restoredWrite(*e), &o.current.count
 	switch t, err := o.target(); {
 	case err != nil, len(e.Versions) == 0: // flush reports the error
@@ -308,11 +316,8 @@ func (o *restoration) add(ctx context.Context, e *archive.Entry) error {
 			return nil
 		}
 	}
-	if !o.engine.shared.store.understands(level17) {
-		e.Notes().Writers = nil
-	}
 	if notes := e.Notes(); len(notes.Stamps) > 0 {
-		w.Author = &merge.Metadata{Notes: merge.NotesWithStamps(fieldstamp.Join(notes.Stamps, notes.Writers))}
+		w.Author = &merge.Metadata{Notes: merge.RestoredNotes(fieldstamp.Join(notes.Stamps, notes.Writers), merge.NoRole)}
 	}
 	o.batch, o.entries = append(o.batch, w), append(o.entries, e)
 	if o.size += writeSize(&w) + memoryOfReceipts(e); o.size >= backend.RestoreBytes || len(o.batch) == backend.RestoreKeys {
@@ -367,6 +372,7 @@ func restoredWrite(e archive.Entry) replica.Write {
 		base := restoredVersion(*e.Base)
 		fork.Base = &base
 	}
+	fork.Edits = restoredEdits(&e, fork.Siblings)
 	return replica.Write{Key: string(e.Key), Fork: fork}
 }
 
@@ -403,7 +409,7 @@ func (o *restoration) flush(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("restore table %s: %w", o.current.Name, err)
 	}
-	w := &waiter{dots: o.count(t, ws, done), level: kv.AckAll, timeout: restoreTimeout, isStaged: t.isStaged}
+	w := restoreWaiter(o.count(t, ws, done), t.isStaged)
 	o.engine.wakeLoop()
 	if !t.isStaged && len(w.dots) > 0 {
 		o.current.state = incomplete
@@ -439,6 +445,9 @@ func (o *restoration) count(t *table, ws []replica.Write, done []replica.Written
 		case !replica.IsAbsent(o.shared.unexpired(t, d.Previous)):
 			count.Beside++
 		}
+		if len(t.shown(d.Versions)) > 1 {
+			count.Conflicts++
+		}
 		count.Written++
 		dots = append(dots, waitDot{p: t.partition(ws[i].Key), dot: d.Dot})
 	}
@@ -448,7 +457,11 @@ func (o *restoration) count(t *table, ws []replica.Write, done []replica.Written
 // hideDeletes removes deleted siblings and bases, for a table that hides deletes.
 func hideDeletes(ws []replica.Write) {
 	for _, w := range ws {
+		numSaved := len(w.Fork.Siblings)
 		w.Fork.Siblings = slices.DeleteFunc(w.Fork.Siblings, func(v replica.Version) bool { return v.Deleted })
+		if len(w.Fork.Siblings) < numSaved { // the edits are those of a merge with these deletes
+			w.Fork.Edits = nil
+		}
 		hideBase(w.Fork)
 	}
 }

@@ -132,6 +132,8 @@ type RestoredTable struct {
 	Written int `json:"written"`
 	Beside  int `json:"beside"`
 	Equal   int `json:"equal"`
+	// Conflicts counts the written keys that have siblings: those of Beside, and those that have them in the backup.
+	Conflicts int `json:"conflicts,omitempty"`
 	// Expired counts the keys that were skipped because they have expired.
 	Expired int `json:"expired,omitempty"`
 	// Erased counts the keys that were skipped because the cluster has erased them since the backup.

@@ -129,7 +129,7 @@ func (sh *Shell) ShowRestored(c *cli.Context, out kv.Restored, mode kv.RestoreMo
 	return sh.Show(c, out, func(w *TableWriter) {
 		w.Row("TABLE", "WRITTEN", "CONFLICTS", "EQUAL")
 		for _, t := range out.Tables {
-			w.Row(t.Name, t.Written, t.Beside, t.Equal)
+			w.Row(t.Name, t.Written, max(t.Conflicts, t.Beside), t.Equal) // a node of version 0.4.0 sends only Beside
 			sh.noteRestored(t)
 		}
 		if mode == kv.RestoreMerge {

@@ -45,6 +45,10 @@
 // The large values of records and of overwritten versions are stored as patches (patches.go, overwritten.go). No result
 // depends on that, and only whole values leave the package.
 //
+// # Backups
+//
+// A backup has the plan of an unresolved key, from which a restore makes new records (saved.go).
+//
 // # Expiry
 //
 // The caller may say that some parents of a write had expired. A plan then leaves out the edits that led

@@ -54,11 +54,15 @@ func (n Notes) timeOfLast() clock.Timestamp {
 	return 0
 }
 
-// NotesWithStamps returns the notes of a version from a backup, whose list it brings within the usual bounds.
-func NotesWithStamps(saved fieldstamp.List) Notes {
+// RestoredNotes returns the notes of a version from a backup, whose list it brings within the usual bounds. It ignores a
+// role that no backup has.
+func RestoredNotes(saved fieldstamp.List, role Role) Notes {
 	var stamps fieldstamp.Union
 	stamps.AddVersion(saved, 0)
-	return newNotes(stamps.List(), "", NoRole)
+	if role > CarriesLast {
+		role = NoRole
+	}
+	return newNotes(stamps.List(), "", role)
 }
 
 // NotesWithCounts returns the notes of an increment.

@@ -181,6 +181,8 @@ type planner struct {
 	vector Vector // immutable, since it begins as the past of a record
 	extra  dotSet
 	steps  []step
+	// forBase are the duplicates of the next step, if that has been restored.
+	forBase []step
 	// replacedTwins are the duplicates that the plan skips, and that later edits have read.
 	replacedTwins []*Record
 	// contained are the clusters of which the result may have edits.
@@ -290,7 +292,7 @@ func (p *planner) addEdit(r *Record) error {
 		if r.Base.Kind == Missing {
 			return ErrIncomplete
 		}
-		p.steps = append(p.steps, stepOf(r))
+		p.addStep(r)
 		p.appliesID = p.appliesID || r.ID != ID{} || r.deletesValue()
 	} else if !hasDot(p.key.Versions, r.Dot) {
 		p.replacedTwins = append(p.replacedTwins, r)
@@ -298,6 +300,16 @@ func (p *planner) addEdit(r *Record) error {
 	p.extra.add(r.Dot)
 	p.contained |= p.origins.of(r.Dot)
 	return nil
+}
+
+func (p *planner) addStep(r *Record) {
+	s := stepOf(r)
+	if r.View == restoredForBaseView { // the run of which it is a duplicate follows; see saved.go
+		p.forBase = append(p.forBase, s)
+		return
+	}
+	s.duplicates, p.forBase = p.forBase, nil
+	p.steps = append(p.steps, s)
 }
 
 // stepOf returns the step that applies one edit. The base is dated by the read, which unlike the

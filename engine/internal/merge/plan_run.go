@@ -125,9 +125,9 @@ func (r runner) applyStep(result Version, last datedLast, s step) (Version, erro
 func (r runner) call(result, edit, base Version) (_ Version, err error) {
 	areBothDeleted := edit.Value.Kind != Present && result.Value.Kind != Present
 	switch {
-	case r.isHidden(edit), areBothDeleted:
+	case r.rules.hides(edit), areBothDeleted:
 		return result, nil
-	case r.isHidden(result):
+	case r.rules.hides(result):
 		return edit, nil
 	case base.Value.Kind == Unknown:
 		return result, ErrUnknownBase
@@ -165,8 +165,9 @@ func (r runner) call(result, edit, base Version) (_ Version, err error) {
 	return merged, err
 }
 
-func (r runner) isHidden(v Version) bool {
-	return v.Value.Kind == Expired || v.Value.Kind == Absent && r.rules.HidesDeletes
+// hides reports whether a version is a tombstone that handlers never see.
+func (r Rules) hides(v Version) bool {
+	return v.Value.Kind == Expired || v.Value.Kind == Absent && r.HidesDeletes
 }
 
 // asBase returns what a reader sees of a value.

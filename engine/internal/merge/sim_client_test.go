@@ -75,7 +75,11 @@ func (n *node) runPlan(versions []replica.Version) (merge.Value, error) {
 		return merge.Value{}, err
 	}
 	n.calls, n.mostCalls = n.calls+plan.Len(), max(n.mostCalls, plan.Len())
-	return plan.Run(merge.Rules{HidesDeletes: n.hidesDeletes}, n.handle)
+	result, err := plan.Run(merge.Rules{HidesDeletes: n.hidesDeletes}, n.handle)
+	if err == nil && !n.isForCosts {
+		n.checkRestored(plan, versions, result)
+	}
+	return result, err
 }
 
 // mergedByHand is the read of a client that gets the siblings of an unresolved key, and merges them

@@ -171,7 +171,8 @@ func (r *Replica) unloggedDots(p *Packed, news []clock.Dot) (dots []clock.Dot) {
 	for i := range p.Records {
 		d := p.Records[i].Dot
 		isNew := !r.has(d) || slices.Contains(news, d)
-		if isNew && !r.threeWay.edits.HasRecord(p.Key, d) {
+		// The history of a restored edit comes from the backup too, under the edit's own ID and author.
+		if isNew && !p.Records[i].IsRestored() && !r.threeWay.edits.HasRecord(p.Key, d) {
 			dots = append(dots, d)
 		}
 	}

@@ -20,6 +20,8 @@ type Fork struct {
 	Base *Version
 	// New means that there never was a common ancestor. It applies only if Write.Origin is set.
 	New bool
+	// Edits is nil, or the plan that merges the siblings in a three-way table. Only [Replica.Restore] uses it.
+	Edits []RestoredEdit
 }
 
 // fork atomically replaces the versions that the write's context covers with the fork's siblings.
@@ -105,7 +107,7 @@ func checkReplicable(key string, kept, added []Version) error {
 // Restore adds the siblings in w.Fork, which come from a backup, as new local versions with their
 // original timestamps. If the key has a value, they become its siblings, and those that equal a
 // current version are skipped. If it has none, they all replace its versions and get the fork's
-// base as their ancestor, provided that it is not newer than they are.
+// base as their ancestor, provided that it is not newer than they are. They also get the records of the fork's edits.
 //
 // The sibling limits do not apply, since the versions were admitted once. It returns ErrTooManySiblings,
 // and changes nothing, only if adding them to the key's values would make it too large to replicate.
@@ -118,6 +120,8 @@ func (r *Replica) Restore(w Write) (Written, error) {
 	switch isEmpty := IsAbsent(r.expiryRule.Unexpired(old.Versions, w.Time)); {
 	case !isEmpty && len(missing) == 0:
 		return Written{Dot: r.log.newest(w.Key), Previous: old.Versions, Versions: old.Versions}, nil
+	case isEmpty && len(w.Fork.Edits) > 0:
+		return r.restoreWithEdits(w, old), nil
 	case isEmpty:
 		kept, missing = nil, w.Fork.Siblings
 		ancestry = r.ancestryOfRestored(w)

@@ -41,7 +41,7 @@ func (e *Entry) checkAbsent() error {
 	switch {
 	case len(e.Key) == 0 || len(e.Key) > kv.MaxKeyBytes:
 		return fmt.Errorf("a key has %d bytes", len(e.Key))
-	case len(e.Versions) > 0 || e.Base != nil:
+	case len(e.Versions) > 0 || e.Base != nil || len(e.Edits) > 0:
 		return fmt.Errorf("the absent key %.64q has a value", e.Key)
 	}
 	return nil

@@ -37,6 +37,9 @@
 //
 // Since version 0.4.0, nodes raise it by five, as in "kvnode backup 1.7", and add histories, field stamps and watermarks. An older
 // reader skips them. They are in no exported field, but a [Writer] keeps those of the records that [Read] has returned.
+//
+// Since version 0.5.0, nodes raise it by six, as in "kvnode backup 1.8", and add Entry.Edits. An older reader skips them, and
+// can then merge only siblings that have a common base.
 package archive
 
 import (
@@ -186,6 +189,8 @@ func (h Head) versionLine() []byte {
 		major, minor = watchPreviousMajor, 0
 	}
 	switch {
+	case h.Lineage != nil && h.Release >= editsLevel:
+		minor += 6
 	case h.Lineage != nil && h.Release >= historyLevel:
 		minor += 5
 	case h.HasErasures:
@@ -287,6 +292,9 @@ type Entry struct {
 	New  bool     `cbor:"4,keyasint,omitempty"`
 	// Receipts are those of the devices' writes that Versions contain. Since version 1.5.
 	Receipts []Receipt `cbor:"5,keyasint,omitempty"`
+	// Edits say how to merge several versions of a three-way table. The last is one of Versions, or a delete that the
+	// table hides. Since version 1.8.
+	Edits []Edit `cbor:"6,keyasint,omitempty"`
 
 	notes archived.Notes // since version 1.7
 }
@@ -394,7 +402,7 @@ func (e *Entry) check() error {
 	case slices.ContainsFunc(e.Versions, isTooLarge) || e.Base != nil && isTooLarge(*e.Base):
 		return fmt.Errorf("a value of the key %.64q is too large", e.Key)
 	}
-	return nil
+	return e.checkEdits()
 }
 
 // Equals reports whether two versions look the same to a reader.

@@ -354,7 +354,7 @@ func TestBackupHasEachChunkOnceAndRestoresContent(t *testing.T) {
 	}))
 	var backup bytes.Buffer
 	require.NoError(t, from.Backup(ctx, &backup))
-	require.True(t, strings.HasPrefix(backup.String(), "kvnode backup 1.7\n"))
+	require.True(t, strings.HasPrefix(backup.String(), "kvnode backup 1.8\n"))
 	chunks := 0
 	for r, err := range archive.Read(bytes.NewReader(backup.Bytes())) {
 		if require.NoError(t, err); r.Chunk != nil {

@@ -99,7 +99,7 @@ func TestEachIndexesArraysAlikeInBothKindsOfTable(t *testing.T) {
 	}
 	var backup bytes.Buffer
 	require.NoError(t, n.Backup(ctx, &backup))
-	require.True(t, bytes.HasPrefix(backup.Bytes(), []byte("kvnode backup 1.7\n")))
+	require.True(t, bytes.HasPrefix(backup.Bytes(), []byte("kvnode backup 1.8\n")))
 	closeNode(t, n)
 	restarted, restored := open(t, cfg), open(t, configWithDir(t, "b", t.TempDir()))
 	must(restored.Restore(ctx, bytes.NewReader(backup.Bytes())))

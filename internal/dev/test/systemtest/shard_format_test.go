@@ -76,5 +76,5 @@ func TestTheFirstBackupOfAShardedTableIsRestored(t *testing.T) {
 	must(n.Restore(ctx, bytes.NewReader(backup)))
 	var again bytes.Buffer
 	require.NoError(t, n.Backup(ctx, &again))
-	require.Equal(t, "kvnode backup 5.5\n", must(again.ReadString('\n')))
+	require.Equal(t, "kvnode backup 5.6\n", must(again.ReadString('\n')))
 }

@@ -22,7 +22,7 @@ func (c *indexCluster) restoresInAllModes(t *testing.T) {
 	must(c.at(0).Put(ctx, tags, []kv.KV{{Key: "k", Values: [][]byte{[]byte(`{"city":2}`), []byte(`{"city":1}`)}}}, kv.WithTTL(time.Hour)))
 	var file bytes.Buffer
 	require.NoError(t, c.at(1).Backup(ctx, &file, kvnode.BackupTables(users, tags)))
-	require.True(t, bytes.HasPrefix(file.Bytes(), []byte("kvnode backup 3.5\n")))
+	require.True(t, bytes.HasPrefix(file.Bytes(), []byte("kvnode backup 3.6\n")))
 	restore := func(at int, mode kv.RestoreMode) error {
 		return errOf(c.at(at).Restore(ctx, bytes.NewReader(file.Bytes()), kvnode.RestoreAs(mode)))
 	}

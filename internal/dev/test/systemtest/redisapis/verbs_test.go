@@ -145,7 +145,7 @@ func TestRestoreIntoAnotherTypeIsRefused(t *testing.T) {
 			return errOf(n.Restore(t.Context(), bytes.NewReader(file), func(o *kv.RestoreOptions) { o.Mode, o.Storage = mode, kv.InMemory }))
 		}
 		ofRedis := backupOf(t, n)
-		require.True(t, bytes.HasPrefix(ofRedis, []byte("kvnode backup 6.5\n")))
+		require.True(t, bytes.HasPrefix(ofRedis, []byte("kvnode backup 6.6\n")))
 		require.NoError(t, n.DropTable(t.Context(), "t"))
 		must(n.CreateTable(t.Context(), "t", kv.TableOptions{Consistency: c, Storage: kv.InMemory}))
 		ofPlain := backupOf(t, n)
