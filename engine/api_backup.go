@@ -9,6 +9,7 @@ import (
 	"iter"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/catalogue"
@@ -31,13 +32,17 @@ var (
 // format of package archive. It includes every write that a ready, connected member had
 // acknowledged before the call. It blocks no writer and is not a snapshot: each key is saved as it
 // was at some time during the call. Of a local table, it saves this node's keys. A resolved key of a
-// three-way table is saved as its result, with the receipts of the devices' writes that it contains.
+// three-way table is saved as its result, with the receipts of the devices' writes that it contains. An
+// unresolved one is saved with the edits that a merge of its siblings needs.
 //
 // It returns ErrNoTable if a chosen table does not exist, and ErrNotReady if this node cannot catch
 // up with the others. In both cases it writes nothing. It also fails with ErrNotReady if a key of a
 // three-way table remains Unavailable.
 func (e *Engine) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOption) error {
-	return e.BackupWith(ctx, w, BackupSection{}, opts...)
+	if err := e.PrepareBackup(ctx, opts...); err != nil {
+		return err
+	}
+	return e.WriteBackup(ctx, w, BackupSection{}, opts...)
 }
 
 // BackupSection describes the tables of a backup that are stored outside the engine.
@@ -58,10 +63,13 @@ type BackupSection struct {
 	HasRedisTables bool
 	// StrongVersion is as in [archive.Head].
 	StrongVersion uint64
+	// Time is a time before their snapshots, and becomes that of the backup. Zero means now.
+	Time time.Time
 }
 
-// BackupWith is Backup with an additional section.
-func (e *Engine) BackupWith(ctx context.Context, w io.Writer, section BackupSection, opts ...kv.BackupOption) error {
+// PrepareBackup does all the waiting of Backup for the other members. That can take seconds, so the snapshots of a section
+// must be taken after it.
+func (e *Engine) PrepareBackup(ctx context.Context, opts ...kv.BackupOption) error {
 	if err := e.CheckNoLoss(); err != nil {
 		return err
 	}
@@ -72,18 +80,18 @@ func (e *Engine) BackupWith(ctx context.Context, w io.Writer, section BackupSect
 	if err := e.catchUpForBackup(ctx, o.Wait); err != nil {
 		return err
 	}
-	return e.writeBackup(ctx, w, section, o)
+	return e.awaitAllComplete(ctx, o.Tables)
 }
 
-// BackUpWithoutCatchUp is Backup for a simulation, which cannot wait for the other members.
-func (e *Engine) BackUpWithoutCatchUp(ctx context.Context, w io.Writer, table string) error {
-	return e.writeBackup(ctx, w, BackupSection{}, kv.BackupOptions{Tables: []string{table}})
-}
+// Now returns the time for BackupSection.Time.
+func (e *Engine) Now() time.Time { return e.shared.cfg.Now() }
 
-func (e *Engine) writeBackup(ctx context.Context, w io.Writer, section BackupSection, o kv.BackupOptions) error {
+// WriteBackup is the rest of Backup, with an additional section. A simulation, which cannot wait, calls only this.
+func (e *Engine) WriteBackup(ctx context.Context, w io.Writer, section BackupSection, opts ...kv.BackupOption) error {
+	o := kv.GatherBackupOptions(opts...)
 	tables, err := e.shared.store.chosen(o.Tables, section.Tables)
 	if err == nil {
-		err = e.awaitAllComplete(ctx, o.Tables)
+		err = e.awaitAllComplete(ctx, o.Tables) // one may have been restored meanwhile
 	}
 	if err != nil {
 		return err
@@ -120,7 +128,7 @@ func (sh *sharedState) backupHead(section BackupSection, tables []*table, used [
 	hasAdditions := slices.ContainsFunc(used, func(h archive.Handler) bool { return h.Merge != "" || h.Config != "" || h.RolledBackFrom != "" }) ||
 		slices.ContainsFunc(sh.store.plugins(), func(p catalogue.Plugin) bool { return isWanted(p) && (hasPerByte(p.Limits) || p.Standby) })
 	return archive.Head{
-		Made: sh.cfg.Now().UnixMilli(), Release: sh.cfg.Release, Cluster: sh.cfg.Cluster, Node: sh.cfg.Name, StrongVersion: section.StrongVersion,
+		Made: orDefault(section.Time, sh.cfg.Now()).UnixMilli(), Release: sh.cfg.Release, Cluster: sh.cfg.Cluster, Node: sh.cfg.Name, StrongVersion: section.StrongVersion,
 		HasWatchPrevious: section.HasWatchPrevious, HasIndexesOrBags: section.HasIndexesOrBags, HasShards: section.HasShards,
 		HasRedisTables:     section.HasRedisTables || slices.ContainsFunc(tables, (*table).hasTypedValues),
 		HasErasures:        !sh.store.marks.IsEmpty(),
@@ -234,16 +242,17 @@ func (e *Engine) backUpTable(ctx context.Context, to *archive.Writer, t *table) 
 	if err != nil {
 		return err
 	}
-	if err := e.backUpKeys(ctx, to, t); err != nil || export == nil {
+	if err := e.backUpKeys(ctx, to, t, export); err != nil || export == nil {
 		return err
 	}
-	return export.Run(ctx)
+	return export.finish(ctx)
 }
 
 // backupReader returns the keys of a table for a backup, and a function that returns the record of one, or nil.
-func (e *Engine) backupReader(ctx context.Context, t *table) (iter.Seq[string], func(key string) (*archive.Entry, error)) {
+// export is that of the table's history, or nil.
+func (e *Engine) backupReader(ctx context.Context, t *table, export *historyExport) (iter.Seq[string], func(key string) (*archive.Entry, error)) {
 	if t.mayHaveReceipts() {
-		b := &receiptBackup{engine: e, table: t, waitLeft: copyWait}
+		b := &receiptBackup{engine: e, table: t, history: export, waitLeft: copyWait}
 		return b.keys(), func(key string) (*archive.Entry, error) { return b.read(ctx, key) }
 	}
 	return t.allKeys(), func(key string) (*archive.Entry, error) {
@@ -252,8 +261,8 @@ func (e *Engine) backupReader(ctx context.Context, t *table) (iter.Seq[string], 
 	}
 }
 
-func (e *Engine) backUpKeys(ctx context.Context, to *archive.Writer, t *table) error {
-	keys, read := e.backupReader(ctx, t)
+func (e *Engine) backUpKeys(ctx context.Context, to *archive.Writer, t *table, export *historyExport) error {
+	keys, read := e.backupReader(ctx, t, export)
 	for key := range keys {
 		entry, err := read(key)
 		if err != nil {
@@ -303,7 +312,7 @@ func (sh *sharedState) withNotes(e *archive.Entry, t *table, versions []replica.
 		notes.Created = int64(created)
 	}
 	if len(e.Versions) > 1 {
-		return e // no handler can merge these after a restore
+		return e // in a three-way table, their edits have the stamps
 	}
 	var stamps fieldstamp.Union
 	for i := range versions {
@@ -399,10 +408,10 @@ var errBackupInMinority = fmt.Errorf("%w: this node reaches too few members, and
 	"bring the absent members back, or give --addr the address of another", kv.ErrNotReady)
 
 // BeginIncrement writes the head, the plugins and the engine's own tables. The caller adds those of the section, unless
-// the request is for another cluster.
+// the request is for another cluster. It follows PrepareIncrement.
 func (e *Engine) BeginIncrement(ctx context.Context, w *increment.Writer, section BackupSection) error {
 	sh := e.shared
-	if err := e.prepareIncrement(ctx); err != nil {
+	if err := e.awaitAllComplete(ctx, nil); err != nil { // as in WriteBackup
 		return err
 	}
 	tables, _ := sh.store.chosen(nil, section.Tables) // only a name can be wrong
@@ -418,7 +427,6 @@ func (e *Engine) BeginIncrement(ctx context.Context, w *increment.Writer, sectio
 			return fmt.Errorf("back up table %s: %w", t.name, errBecameContent)
 		}
 		x := tableIncrement{engine: e, to: w, table: t, about: increment.Table{Definition: sh.archived(t)}}
-		x.allKeys, x.read = e.backupReader(ctx, t)
 		if err := x.write(ctx); err != nil {
 			return fmt.Errorf("back up table %s: %w", t.name, err)
 		}
@@ -462,7 +470,11 @@ func (e *Engine) WriteErasures(ctx context.Context, w *increment.Writer) error {
 	return nil
 }
 
-func (e *Engine) prepareIncrement(ctx context.Context) error {
+// PrepareIncrement is PrepareBackup for an increment.
+func (e *Engine) PrepareIncrement(ctx context.Context) error {
+	if err := e.CheckNoLoss(); err != nil {
+		return err
+	}
 	if err := e.AwaitReady(ctx); err != nil {
 		return err
 	}
@@ -538,10 +550,11 @@ func (sh *sharedState) writeChangedPlugins(w *increment.Writer) error {
 
 // tableIncrement writes one table.
 type tableIncrement struct {
-	engine  *Engine
-	to      *increment.Writer
-	table   *table
-	about   increment.Table
+	engine *Engine
+	to     *increment.Writer
+	table  *table
+	about  increment.Table
+	// allKeys and read are those of backupReader, unless the caller sets them.
 	allKeys iter.Seq[string]
 	read    func(key string) (*archive.Entry, error)
 
@@ -552,15 +565,20 @@ func (x *tableIncrement) write(ctx context.Context) error {
 	sh, t := x.engine.shared, x.table
 	x.about.ID = fmt.Sprintf("%d/%s/%d", x.about.Kind, sh.markTable(t), t.epoch)
 	x.since, _ = x.to.Since(t.name, x.about.ID)
-	writeHistory, err := x.beginHistory(ctx)
+	export, err := x.beginHistory(ctx)
 	if err != nil {
 		return err
+	}
+	if x.read == nil {
+		x.allKeys, x.read = x.engine.backupReader(ctx, t, export)
 	}
 	if err := x.writeKeys(ctx); err != nil {
 		return err
 	}
-	if err := writeHistory(ctx); err != nil {
-		return err
+	if export != nil {
+		if err := export.finish(ctx); err != nil {
+			return err
+		}
 	}
 	marksVersion := sh.marksVersionIn(x.to.Request.Since)
 	if x.about.IsWhole {
@@ -573,21 +591,22 @@ func (x *tableIncrement) write(ctx context.Context) error {
 	return cmp.Or(sh.writeMarksSince(x.to, t, marksVersion), x.to.Write(increment.Record{Horizon: t.horizon()}))
 }
 
-func (x *tableIncrement) beginHistory(ctx context.Context) (write func(context.Context) error, _ error) {
+// beginHistory returns nil if the table has no history.
+func (x *tableIncrement) beginHistory(ctx context.Context) (*historyExport, error) {
 	sh := x.engine.shared
 	export, err := x.engine.beginHistoryExport(ctx, x.table, x.to.WriteHistory)
 	if export == nil {
-		return func(context.Context) error { return nil }, err
+		return nil, err
 	}
-	x.about.HistoryID = fmt.Sprintf("%x", export.Table.ID)
+	x.about.HistoryID = fmt.Sprintf("%x", export.edits.Table.ID)
 	if x.since.HistoryID != x.about.HistoryID {
 		x.since.History = nil
 	}
-	if after := x.since.History[sh.cfg.Name]; after <= export.Until { // otherwise this node has lost that log
-		export.After = after
+	if after := x.since.History[sh.cfg.Name]; after <= export.edits.Until { // otherwise this node has lost that log
+		export.edits.After = after
 	}
-	x.next.History = withOwnPosition(sh, x.since.History, export.Until)
-	return export.Run, nil
+	x.next.History = withOwnPosition(sh, x.since.History, export.edits.Until)
+	return export, nil
 }
 
 func (x *tableIncrement) writeKeys(ctx context.Context) error {

@@ -2,9 +2,8 @@ package engine
 
 // Histories in backups.
 //
-// An undo takes an edit out of the key's value, so a backup must not have an edit that its value lacks. It therefore
-// notes the end of the history before it reads a table's keys, and saves the history up to there. For the same reason, a
-// restore that merges into an existing table leaves out the history.
+// A backup has the edits that its values contain (history_export.go). A restore that merges into an existing table keeps
+// other values, and so leaves out the history.
 //
 // Only a current table has a history, so a restore adds it after the swap. The members then copy it from this node.
 
@@ -19,32 +18,6 @@ import (
 	"github.com/kvnode/kvnode/internal/model/erasure"
 	"github.com/kvnode/kvnode/kv"
 )
-
-// beginHistoryExport returns the export of a table's edits so far, or nil if it has no history.
-func (e *Engine) beginHistoryExport(ctx context.Context, t *table, write func(*archived.History) error) (*history.Export, error) {
-	if !t.keepsHistory() {
-		return nil, nil
-	}
-	if !e.isDriven { // a simulation cannot wait for the disk
-		source, _ := e.HistorySource()
-		if _, err := source.Table(ctx, t.name); err != nil {
-			return nil, fmt.Errorf("back up the history of table %s: %w", t.name, err)
-		}
-	}
-	sh, h := e.shared, e.shared.historyOf(t)
-	return &history.Export{
-		Store: sh.history, Table: h, Until: sh.history.LastNumber(h.ID), Write: write,
-		LatestErasure: func(key string) int64 { return int64(sh.erased(t, key).Latest) },
-	}, nil
-}
-
-func historyWriter(to *archive.Writer) func(*archived.History) error {
-	return func(h *archived.History) error {
-		var r archive.Record
-		r.SetHistory(h)
-		return to.Write(r)
-	}
-}
 
 // measureHistory counts a part of a history, which may be nil, if it is to be restored.
 func (o *restoration) measureHistory(h *archived.History) {

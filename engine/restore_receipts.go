@@ -49,6 +49,8 @@ func (t *table) mayHaveReceipts() bool {
 type receiptBackup struct {
 	engine *Engine
 	table  *table
+	// history is told what has been read. It may be nil.
+	history *historyExport
 	// waitLeft is how long it may still wait for receipts. The only node that has them may be down.
 	waitLeft time.Duration
 }
@@ -64,6 +66,7 @@ func (b *receiptBackup) keys() iter.Seq[string] {
 				for key := range r.AllInMemory() {
 					keys = append(keys, key)
 				}
+				b.history.noteListed(p, r)
 			})
 			slices.Sort(keys)
 			for _, key := range slices.Compact(keys) {
@@ -88,6 +91,9 @@ func (b *receiptBackup) read(ctx context.Context, key string) (*archive.Entry, e
 	}
 	if seenByMerge != nil {
 		versions, seen = nil, seenByMerge
+	}
+	if err := b.history.noteRead(ctx, key, versions, seen); err != nil {
+		return nil, err
 	}
 	receipts = slices.DeleteFunc(b.appendLate(ctx, receipts, key, seen), receipt.IsWatermark)
 	if len(receipts) == 0 {
@@ -193,7 +199,7 @@ func (o *restoration) restoreHorizon(ctx context.Context) error {
 	}
 	o.shared.store.markToSend(p)
 	o.engine.wakeLoop()
-	_, err = o.engine.awaitWaiter(ctx, &waiter{dots: []waitDot{{p: p, dot: raised[0].Dots[0]}}, level: kv.AckAll, timeout: restoreTimeout, isStaged: t.isStaged})
+	_, err = o.engine.awaitWaiter(ctx, restoreWaiter([]waitDot{{p: p, dot: raised[0].Dots[0]}}, t.isStaged))
 	return err
 }
 

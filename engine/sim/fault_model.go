@@ -223,7 +223,7 @@ func (w *world) mayRestore() bool {
 func (n *node) backUp(table string) []byte {
 	var file bytes.Buffer
 	_, err := n.driver.Call(func(ctx context.Context, e *engine.Engine) error {
-		return e.BackUpWithoutCatchUp(ctx, &file, table)
+		return e.WriteBackup(ctx, &file, engine.BackupSection{}, kv.BackupTables(table))
 	}, nil)
 	if err != nil {
 		return nil

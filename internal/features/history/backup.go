@@ -48,26 +48,32 @@ func (d Details) IsFromBackup() bool { return d.Counter == 0 }
 // LastNumber returns the number of the latest item in this node's log of a history.
 func (s *Store) LastNumber(id TableID) uint64 { return s.loadTotals(s.newBatch(), id).LastNumber }
 
-// Export saves the entries that this node has logged after one number, and up to another.
+// Export saves the entries that this node has logged after one number, and up to another. Of later ones, it saves those
+// whose edits are in the saved values.
 type Export struct {
 	Store        *Store
 	Table        *Table
 	After, Until uint64
 	// LatestErasure returns the time of a key's latest mark in Unix milliseconds, or 0.
 	LatestErasure func(key string) int64
-	Write         func(*archived.History) error
+	// IsSaved reports whether the saved value of a key contains the write with a dot.
+	IsSaved func(key string, actor [16]byte, counter uint64) bool
+	Write   func(*archived.History) error
 
 	recent map[string][]byte
+	// end is the number of the last entry that may be saved.
+	end uint64
 }
 
 // Run does the export. Its cost depends only on what it saves.
 func (x *Export) Run(ctx context.Context) error {
+	x.end = max(x.Until, x.Store.LastNumber(x.Table.ID))
 	if x.After == 0 {
 		all := sweep{store: x.Store, table: x.Table}
 		return all.eachKey(ctx, "", func(key string, _ *summary) error { return x.writeKey(key, (*keyHistory).allEntries) })
 	}
 	x.recent = x.Store.takeRecent(x.Table.ID)
-	for after := x.After; after < x.Until; {
+	for after := x.After; after < x.end; {
 		ids, last, err := x.readLog(after)
 		if err := cmp.Or(err, ctx.Err()); err != nil {
 			return err
@@ -85,8 +91,8 @@ func (x *Export) Run(ctx context.Context) error {
 // readLog returns the IDs of the next log items by key, and the number up to which it has read.
 func (x *Export) readLog(after uint64) (ids map[string][]ID, last uint64, _ error) {
 	b, left := x.Store.newBatch(), exportedItems
-	ids, last = map[string][]ID{}, x.Until
-	b.scan(x.Table.ID.logRow(after+1), x.Table.ID.logRow(x.Until+1), func(row, value []byte) bool {
+	ids, last = map[string][]ID{}, x.end
+	b.scan(x.Table.ID.logRow(after+1), x.Table.ID.logRow(x.end+1), func(row, value []byte) bool {
 		it := decode[logItem](b, value)
 		ids[string(it.Key)] = append(ids[string(it.Key)], it.ID)
 		left--
@@ -138,7 +144,7 @@ func (x *Export) writeKey(key string, choose func(*keyHistory) []placedEntry) er
 		}
 	}
 	entries := slices.DeleteFunc(choose(k), func(e placedEntry) bool {
-		return e.entry.Number > x.Until || !k.keeps(&Head{Position: e.at, Details: e.entry.Details})
+		return !x.includes(key, &e.entry) || !k.keeps(&Head{Position: e.at, Details: e.entry.Details})
 	})
 	for len(entries) > 0 {
 		part, found := k.firstPart(entries)
@@ -154,6 +160,13 @@ func (x *Export) writeKey(key string, choose func(*keyHistory) []placedEntry) er
 		write(savedPart{Shortened: k.Shortened, Losses: k.Losses}, k.Creation)
 	}
 	return k.b.err
+}
+
+func (x *Export) includes(key string, e *entry) bool {
+	if e.Number <= x.Until {
+		return true
+	}
+	return e.Number <= x.end && !e.IsFromBackup() && x.IsSaved(key, e.Actor, e.Counter)
 }
 
 // firstPart returns a part with the first entries, and reports whether their snapshot still exists.

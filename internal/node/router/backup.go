@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"time"
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/features/content/source"
@@ -19,22 +20,22 @@ import (
 func (r *Router) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOption) error {
 	e, err := r.host.AwaitEngine(ctx)
 	if err == nil {
-		err = e.CheckNoLoss()
+		err = e.PrepareBackup(ctx, opts...)
 	}
 	if err != nil {
 		return err
 	}
-	return r.withSnapshots(ctx, kv.GatherBackupOptions(opts...).Tables, false, func(section engine.BackupSection, _ []Snapshot) error {
-		return e.BackupWith(ctx, w, section, opts...)
+	return r.withSnapshots(ctx, e, kv.GatherBackupOptions(opts...).Tables, false, func(section engine.BackupSection, _ []Snapshot) error {
+		return e.WriteBackup(ctx, w, section, opts...)
 	})
 }
 
 // WriteIncrement is like Backup, for an increment of a continuous backup. It does not close the writer.
 func (r *Router) WriteIncrement(ctx context.Context, e *engine.Engine, to *increment.Writer) error {
-	if err := e.CheckNoLoss(); err != nil {
+	if err := e.PrepareIncrement(ctx); err != nil {
 		return err
 	}
-	return r.withSnapshots(ctx, nil, true, func(section engine.BackupSection, snapshots []Snapshot) error {
+	return r.withSnapshots(ctx, e, nil, true, func(section engine.BackupSection, snapshots []Snapshot) error {
 		if err := e.BeginIncrement(ctx, to, section); err != nil || to.IsForOtherCluster() {
 			return err
 		}
@@ -47,26 +48,32 @@ func (r *Router) WriteIncrement(ctx context.Context, e *engine.Engine, to *incre
 	})
 }
 
-// withSnapshots calls use with the named tables of the kinds outside the engine, or with all.
-func (r *Router) withSnapshots(ctx context.Context, named []string, isIncrement bool, use func(engine.BackupSection, []Snapshot) error) error {
-	var snapshots []Snapshot
+// maxSnapshotDelay is how long after the time of a backup its snapshots may be taken without a second attempt.
+const maxSnapshotDelay = 500 * time.Millisecond
+
+// withSnapshots calls use with the named tables of the kinds outside the engine, or with all. They have every write that was
+// acknowledged before the time of the section.
+func (r *Router) withSnapshots(ctx context.Context, e *engine.Engine, named []string, isIncrement bool, use func(engine.BackupSection, []Snapshot) error) error {
+	began := e.Now()
+	snapshots, err := r.takeSnapshots(ctx, named, isIncrement)
+	if err == nil && e.Now().Sub(began) > maxSnapshotDelay {
+		// The strong tables have had to elect a leader. With the earlier time, a restore to just before an accident
+		// could get a state from after it.
+		closeAll(snapshots)
+		began = e.Now()
+		snapshots, err = r.takeSnapshots(ctx, named, isIncrement)
+	}
+	if err != nil {
+		return err
+	}
+	defer closeAll(snapshots)
 	var tables []string
-	for _, k := range r.kinds {
-		if len(named) > 0 && !r.routesAnyTo(ctx, k, named) {
-			continue // a backup of other tables must work while this kind is unavailable
-		}
-		s, err := k.Backup(ctx, named, isIncrement)
-		if err != nil {
-			return err
-		}
-		if s != nil {
-			defer s.Close()
-			snapshots, tables = append(snapshots, s), append(tables, s.Names()...)
-		}
+	for _, s := range snapshots {
+		tables = append(tables, s.Names()...)
 	}
 	write := func(to *archive.Writer) error { return writeSnapshots(ctx, to, snapshots) }
 	section := engine.BackupSection{
-		Tables: tables, Write: write,
+		Tables: tables, Write: write, Time: began,
 		HasWatchPrevious: slices.ContainsFunc(snapshots, Snapshot.HasWatchPrevious),
 		HasIndexesOrBags: slices.ContainsFunc(snapshots, Snapshot.HasIndexesOrBags),
 		HasEachIndexes:   slices.ContainsFunc(snapshots, Snapshot.HasEachIndexes),
@@ -75,6 +82,29 @@ func (r *Router) withSnapshots(ctx context.Context, named []string, isIncrement 
 	}
 	section.StrongVersion = highestVersion(snapshots)
 	return use(section, snapshots)
+}
+
+func (r *Router) takeSnapshots(ctx context.Context, named []string, isIncrement bool) (snapshots []Snapshot, _ error) {
+	for _, k := range r.kinds {
+		if len(named) > 0 && !r.routesAnyTo(ctx, k, named) {
+			continue // a backup of other tables must work while this kind is unavailable
+		}
+		s, err := k.Backup(ctx, named, isIncrement)
+		if err != nil {
+			closeAll(snapshots)
+			return nil, err
+		}
+		if s != nil {
+			snapshots = append(snapshots, s)
+		}
+	}
+	return snapshots, nil
+}
+
+func closeAll(snapshots []Snapshot) {
+	for _, s := range snapshots {
+		s.Close()
+	}
 }
 
 // highestVersion returns the value for archive.Head.StrongVersion. Only strong tables have versions.
