@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -56,9 +57,10 @@ func TestFailedImportCountsTheOtherRequestsOfItsBatch(t *testing.T) {
 	const file = "key,value,ttl\na,bad,1h\nb,1,2h\nc,1,2h\nc,2,2h\n"
 	for _, refusal := range []error{kv.ErrNoQuorum, kv.ErrInvalidValue} {
 		othersStored := make(chan struct{})
+		noteStored := sync.OnceFunc(func() { close(othersStored) })
 		require.Equal(t, "put 3 entries into t", summaryOfFailedImport(t, file, func(batch []kv.KV, _ time.Duration) error {
 			if !slices.ContainsFunc(batch, func(item kv.KV) bool { return string(item.Value) == "bad" }) {
-				close(othersStored)
+				noteStored()
 				return nil
 			}
 			<-othersStored

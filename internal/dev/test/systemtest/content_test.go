@@ -368,7 +368,7 @@ func TestBackupHasEachChunkOnceAndRestoresContent(t *testing.T) {
 	restore := func(opts ...kv.RestoreOption) (kv.Restored, error) {
 		return to.Restore(ctx, bytes.NewReader(backup.Bytes()), opts...)
 	}
-	require.Equal(t, []kv.RestoredTable{{Name: "other"}, {Name: "empty"}, {Name: "media", Written: 3}}, must(restore()).Tables)
+	require.Equal(t, []kv.RestoredTable{{Name: "other"}, {Name: "empty"}, {Name: "media", Written: 3, Conflicts: 1}}, must(restore()).Tables)
 	require.ErrorIs(t, errOf(restore()), kv.ErrNotEmpty)
 	require.Equal(t, []kv.RestoredTable{{Name: "media", Equal: 3}}, must(restore(kv.RestoreTables("media"), kv.RestoreAs(kv.RestoreMerge))).Tables)
 	require.Equal(t, 3, must(restore(kv.RestoreTables("media"), kv.RestoreAs(kv.RestoreReplace))).Tables[0].Written)
