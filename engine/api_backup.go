@@ -462,8 +462,21 @@ func (e *Engine) WriteErasures(ctx context.Context, w *increment.Writer) error {
 	if err := e.writeIncrementHead(w, archive.Head{Made: sh.cfg.Now().UnixMilli()}); err != nil {
 		return err
 	}
-	for _, t := range sh.markedTables() {
-		if err := sh.writeMarksSince(w, t, sh.marksVersionIn(w.Request.Since)); err != nil {
+	return e.WriteOtherMarks(w)
+}
+
+// WriteOtherMarks adds the new marks of the tables that an increment does not have. A key may be erased, and its table
+// dropped, between two increments. An earlier state still has that key.
+func (e *Engine) WriteOtherMarks(w *increment.Writer) error {
+	sh := e.shared
+	for _, marked := range sh.store.marks.Summaries() {
+		name, node, isLocal := strings.Cut(marked.Table, "/") // see markTable
+		// A strong table, which has no log, may have taken the name.
+		isWritten := w.Summary.Position.Tables[name].Log != nil
+		if isWritten || isLocal && node != sh.cfg.Name {
+			continue
+		}
+		if err := writeMarksOf(w, name, sh.store.marks.Since(marked.Table, sh.marksVersionIn(w.Request.Since))); err != nil {
 			return err
 		}
 	}
@@ -514,9 +527,9 @@ func (sh *sharedState) marksVersionIn(p increment.Position) uint64 {
 	return 0
 }
 
-func (sh *sharedState) writeMarksSince(w *increment.Writer, t *table, version uint64) error {
-	for batch := range slices.Chunk(sh.store.marks.Since(sh.markTable(t), version), kv.MaxBatch) {
-		if err := w.Write(increment.Record{Erasures: archivedMarks(t, batch)}); err != nil {
+func writeMarksOf(w *increment.Writer, table string, marks []erasure.Named) error {
+	for batch := range slices.Chunk(marks, kv.MaxBatch) {
+		if err := w.Write(increment.Record{Erasures: archivedMarks(table, batch)}); err != nil {
 			return err
 		}
 	}
@@ -588,7 +601,8 @@ func (x *tableIncrement) write(ctx context.Context) error {
 	if _, err := sh.store.tableAt(t.name, t.epoch); err != nil {
 		return fmt.Errorf("%w (the table was dropped during the backup)", kv.ErrNotReady)
 	}
-	return cmp.Or(sh.writeMarksSince(x.to, t, marksVersion), x.to.Write(increment.Record{Horizon: t.horizon()}))
+	marks := sh.store.marks.Since(sh.markTable(t), marksVersion)
+	return cmp.Or(writeMarksOf(x.to, t.name, marks), x.to.Write(increment.Record{Horizon: t.horizon()}))
 }
 
 // beginHistory returns nil if the table has no history.

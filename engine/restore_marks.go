@@ -24,7 +24,7 @@ func (sh *sharedState) backUpMarks(to *archive.Writer, names []string) error {
 		}
 		all := sh.store.marks.Where(sh.markTable(t), func(erasure.Record) bool { return true })
 		for batch := range slices.Chunk(all, kv.MaxBatch) {
-			if err := to.Write(archive.Record{Erasures: archivedMarks(t, batch)}); err != nil {
+			if err := to.Write(archive.Record{Erasures: archivedMarks(t.name, batch)}); err != nil {
 				return err
 			}
 		}
@@ -32,8 +32,8 @@ func (sh *sharedState) backUpMarks(to *archive.Writer, names []string) error {
 	return nil
 }
 
-func archivedMarks(t *table, marks []erasure.Named) *archive.Erasures {
-	saved := &archive.Erasures{Table: t.name, Marks: make([]archive.ErasureMark, len(marks))}
+func archivedMarks(table string, marks []erasure.Named) *archive.Erasures {
+	saved := &archive.Erasures{Table: table, Marks: make([]archive.ErasureMark, len(marks))}
 	for i, m := range marks {
 		saved.Marks[i] = archive.ErasureMark{Name: m.Name.String(), Time: int64(m.Time), Owner: uint64(m.Owner)}
 	}

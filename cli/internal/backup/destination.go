@@ -149,6 +149,9 @@ func (sh *commands) verifyDestination(c *cli.Context, name string) error {
 		return err
 	}
 	advice := "a running follower repairs the latest state by itself; without the cluster, restore the rest with --skip-damaged"
+	if result.HasLostMarks {
+		advice = "the marks of an erasure may be among them: a running follower repairs the latest state by itself; otherwise a restore says what to do"
+	}
 	if result.IsLatestIntact {
 		advice = "the latest state is intact, and the follower removes the others after --keep"
 	}

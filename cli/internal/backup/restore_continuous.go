@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -94,9 +95,12 @@ func (sh *commands) describeState(state *continuous.State) {
 }
 
 func describeGap(gap continuous.Gap) string {
-	subjects := gap.Tables
+	subjects := slices.Clone(gap.Tables)
 	if gap.HasPlugins {
-		subjects = append(slices.Clone(subjects), "the plugins")
+		subjects = append(subjects, "the plugins")
+	}
+	if isAtEnd := gap.To.IsZero(); isAtEnd {
+		subjects = append(subjects, "any new table")
 	}
 	if len(subjects) == 0 {
 		return "other files have all that was skipped"
@@ -150,13 +154,18 @@ func explainReading(err error) error {
 	case bad.IsArchived():
 		hint = "have the bucket's service bring back the archived files, which 'kvnode backup verify DESTINATION' lists, and try again"
 	case errors.Is(err, continuous.ErrLostMarks):
-		hint = "erased values could return, so nothing is restored without that file: bring it back, or restore a state that is newer than it"
+		hint = lostMarksHint(strconv.FormatUint(bad.Number(), 10))
 	case errors.Is(err, continuous.ErrDamagedValue):
 		hint = "restore all other keys with --skip-damaged"
 	case errors.Is(err, continuous.ErrLatestMembers):
 		hint = "restore the members of that time with --old-members, and repeat the later removals"
 	}
 	return &shell.KeyError{Step: "restore", Hint: hint, Err: err}
+}
+
+func lostMarksHint(number string) string {
+	return "erased values could return, so bring that file back. Failing that, remove the files from number " + number +
+		" on in log/, confirmed/ and erasures/ of a copy of the destination, restore that, and repeat the later erasures"
 }
 
 func (sh *commands) restoreState(ctx context.Context, c *cli.Context, client *rest.Client, state *continuous.State, o kv.RestoreOptions) error {

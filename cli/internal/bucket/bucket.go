@@ -64,15 +64,14 @@ func Open(cfg Config) (*Bucket, error) {
 	if err != nil {
 		return nil, err
 	}
-	if b.keys, err = findKeys(cfg.UsesRole, found.region); err != nil {
+	if b.keys, err = found.findKeys(cfg.UsesRole); err != nil {
 		return nil, err
 	}
 	isSecure := endpoint.Scheme == "https"
-	transport, err := minio.DefaultTransport(isSecure)
+	transport, err := found.transport(isSecure)
 	if err != nil {
 		return nil, err
 	}
-	transport.ResponseHeaderTimeout = answerTimeout
 	b.client, err = minio.New(endpoint.Host, &minio.Options{Creds: b.keys, Secure: isSecure, Region: found.region, Transport: transport, MaxRetries: numAttempts})
 	return b, err
 }

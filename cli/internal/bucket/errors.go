@@ -1,10 +1,13 @@
 package bucket
 
 import (
+	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io/fs"
 	"net/http"
+	"net/url"
 	"strings"
 
 	"github.com/minio/minio-go/v7"
@@ -17,6 +20,10 @@ import (
 var ErrRefused = errors.New("the service has refused the request")
 
 func isDenied(err error) bool { return minio.ToErrorResponse(err).Code == minio.AccessDenied }
+
+func isOfConnection(err error) bool {
+	return errors.As(err, new(*url.Error)) && !errors.Is(err, context.Canceled)
+}
 
 // isOfWrongClock knows Amazon's code, which most services use, and Garage's message.
 func isOfWrongClock(answer minio.ErrorResponse) bool {
@@ -42,6 +49,12 @@ func (b *Bucket) explain(verb, name string, err error) error {
 		err = fs.ErrNotExist
 	case answer.Code == "InvalidObjectState":
 		err = objects.ErrArchived
+	case errors.As(err, new(x509.UnknownAuthorityError)):
+		err = reword.As(err.Error()+": give the CA of the bucket's service in AWS_CA_BUNDLE", ErrRefused)
+	case errors.Is(err, http.ErrSchemeMismatch):
+		err = reword.As(err.Error()+": the bucket's service does not use TLS, so start its endpoint with http://", ErrRefused)
+	case isOfConnection(err):
+		err = errors.New(err.Error()) // the command line would otherwise give its advice for a node that is not reached
 	case isOfWrongClock(answer):
 		// This is not ErrRefused, so that a follower which starts before the clock is set keeps trying.
 		err = fmt.Errorf("%w (%s): this machine's clock differs from the service's: set it, for example by NTP", err, answer.Code)

@@ -5,6 +5,7 @@ package bucket
 
 import (
 	"cmp"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net/http"
@@ -13,6 +14,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"gopkg.in/ini.v1"
 )
@@ -20,7 +22,13 @@ import (
 const noCredentials = "no credentials for S3: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE, or pass --iam-role"
 
 // settings are empty for Amazon's endpoint, and for the region that the service names.
-type settings struct{ endpoint, region string }
+type settings struct {
+	endpoint, region string
+	// caBundle names a file with the CAs that take the place of the system's.
+	caBundle string
+	// assumesRole says that the profile's own keys are not meant for the bucket.
+	assumesRole bool
+}
 
 func readSettings() (settings, error) {
 	p, err := readProfile()
@@ -28,6 +36,8 @@ func readSettings() (settings, error) {
 		return settings{}, err
 	}
 	s := settings{region: cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))}
+	s.caBundle = cmp.Or(os.Getenv("AWS_CA_BUNDLE"), p.get("ca_bundle"))
+	s.assumesRole = p.get("role_arn") != ""
 	if strings.EqualFold(cmp.Or(os.Getenv("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"), p.get("ignore_configured_endpoint_urls")), "true") {
 		return s, nil
 	}
@@ -46,6 +56,26 @@ func (s settings) endpointURL() (*url.URL, error) {
 		return nil, errors.New("AWS_ENDPOINT_URL, or the profile's endpoint_url, must be a URL without a path, such as https://s3.example.com")
 	}
 	return u, nil
+}
+
+func (s settings) transport(isSecure bool) (*http.Transport, error) {
+	transport, err := minio.DefaultTransport(isSecure)
+	if err != nil {
+		return nil, err
+	}
+	transport.ResponseHeaderTimeout = answerTimeout
+	if !isSecure || s.caBundle == "" {
+		return transport, nil
+	}
+	bundle, err := os.ReadFile(s.caBundle)
+	if err != nil {
+		return nil, fmt.Errorf("read AWS_CA_BUNDLE, or the profile's ca_bundle: %w", err)
+	}
+	transport.TLSClientConfig.RootCAs = x509.NewCertPool()
+	if !transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(bundle) {
+		return nil, fmt.Errorf("the CA bundle %s has no certificate in PEM", s.caBundle)
+	}
+	return transport, nil
 }
 
 func isServiceURL(u *url.URL) bool {
@@ -121,14 +151,18 @@ func (p profile) endpointOfS3() string {
 }
 
 // findKeys fails if there are no credentials. Those of a role are fetched later, and again before they expire.
-func findKeys(usesRole bool, region string) (*credentials.Credentials, error) {
+func (s settings) findKeys(usesRole bool) (*credentials.Credentials, error) {
 	if usesRole {
-		role := &credentials.IAM{Client: &http.Client{Timeout: answerTimeout}, Endpoint: roleEndpoint(), Region: region}
+		role := &credentials.IAM{Client: &http.Client{Timeout: answerTimeout}, Endpoint: roleEndpoint(), Region: s.region}
 		return credentials.New(roleProvider{role}), nil
 	}
 	var provider credentials.Provider = new(credentials.FileAWSCredentials)
-	if inVariables, _ := new(credentials.EnvAWS).Retrieve(); inVariables.AccessKeyID != "" {
+	switch inVariables, _ := new(credentials.EnvAWS).RetrieveWithCredContext(nil); {
+	case inVariables.AccessKeyID != "":
 		provider = new(credentials.EnvAWS)
+	case s.assumesRole:
+		return nil, errors.New("the AWS profile has a role_arn, which kvnode cannot assume: name another profile, whose " +
+			"credential_process is 'aws configure export-credentials --format process --profile NAME', or pass --iam-role")
 	}
 	keys := credentials.New(provider)
 	found, err := keys.GetWithContext(nil)

@@ -1,9 +1,11 @@
 package bucket_test
 
 import (
+	"encoding/pem"
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/cli/internal/bucket"
+	"github.com/kvnode/kvnode/cli/internal/shell"
 )
 
 func writeTo(t *testing.T, variable, text string) {
@@ -71,6 +74,42 @@ func TestAProfileThatCannotBeUsedIsRefused(t *testing.T) {
 		require.ErrorContains(t, err, want)
 		require.NotContains(t, err.Error(), "secret-without")
 	}
+}
+
+func TestAProfileThatAssumesARoleIsNotUsedWithItsOwnKeys(t *testing.T) {
+	cfg := serve(t, http.NotFound)
+	writeTo(t, "AWS_CONFIG_FILE", "[default]\nrole_arn = arn\naws_access_key_id = id\naws_secret_access_key = secret\n")
+	t.Setenv("AWS_ACCESS_KEY_ID", "")
+	_, err := bucket.Open(cfg)
+	require.ErrorContains(t, err, "has a role_arn")
+}
+
+func TestAPrivateCAIsTrustedOnRequest(t *testing.T) {
+	cfg := serve(t, http.NotFound)
+	write := func() error {
+		b, err := bucket.Open(cfg)
+		require.NoError(t, err)
+		return b.Write(t.Context(), "a", nil)
+	}
+	t.Setenv("AWS_ENDPOINT_URL", strings.Replace(os.Getenv("AWS_ENDPOINT_URL"), "http:", "https:", 1))
+	err := write()
+	require.ErrorContains(t, err, "start its endpoint with http://")
+	require.False(t, shell.HasConnectionHint(err))
+
+	server := httptest.NewTLSServer(answerWith(""))
+	defer server.Close()
+	t.Setenv("AWS_ENDPOINT_URL", server.URL)
+	err = write()
+	require.ErrorContains(t, err, "AWS_CA_BUNDLE")
+	require.False(t, shell.HasConnectionHint(err))
+
+	bundle := filepath.Join(t.TempDir(), "ca.pem")
+	t.Setenv("AWS_CA_BUNDLE", bundle)
+	writeTo(t, "AWS_CA_BUNDLE", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
+	require.NoError(t, write())
+	t.Setenv("AWS_CA_BUNDLE", "")
+	writeTo(t, "AWS_CONFIG_FILE", "[default]\nca_bundle = "+bundle+"\n")
+	require.NoError(t, write())
 }
 
 // roleService is the mock of S3, and of the services that give a machine, a task and a pod their credentials.

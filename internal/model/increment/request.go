@@ -7,6 +7,7 @@
 //	Plugin ...                     all of them, if any has changed
 //	Table                          each table that exists, followed by its
 //	  Entry, History, Erasures ... keys that have changed, new edits and new marks
+//	Erasures ...                   the new marks of tables that have been dropped
 //	Summary                        the next position
 //
 // An entry is the key's whole present state, so only its latest occurrence counts, and sending a key again does no harm.

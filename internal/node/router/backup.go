@@ -44,7 +44,7 @@ func (r *Router) WriteIncrement(ctx context.Context, e *engine.Engine, to *incre
 				return err
 			}
 		}
-		return nil
+		return e.WriteOtherMarks(to)
 	})
 }
 

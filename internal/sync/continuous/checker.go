@@ -37,6 +37,8 @@ type checker struct {
 	// help, as when the cluster has lost the same value.
 	nextRepair  time.Time
 	repairPause time.Duration
+	// progress is nil until a check has ended.
+	progress *progress
 	// keptVersions is the advice of objects.Versioned.
 	keptVersions string
 }
@@ -50,6 +52,7 @@ func (c *checker) startIfDue(ctx context.Context) {
 	}
 	c.task.start(ctx, func(ctx context.Context) func() error {
 		numListed, err := c.scrubber.check(ctx, end)
+		progress := c.scrubber.progress(err)
 		advice, adviceErr := keptVersions(ctx, c.follower.cfg.Destination.Store)
 		return func() error {
 			if adviceErr == nil {
@@ -61,6 +64,9 @@ func (c *checker) startIfDue(ctx context.Context) {
 				c.noteFailure(began, err, end.last.Generation.First)
 			}
 			c.generation = end.last.Generation.First
+			if progress.Since != 0 {
+				c.progress = &progress
+			}
 			return err
 		}
 	})
@@ -121,6 +127,11 @@ func (c *checker) noteFailure(began time.Time, err error, generation uint64) {
 func (c *checker) wantsFull() bool {
 	isOfLatest := c.generation == c.follower.end.last.Generation.First
 	return c.damage != nil && isOfLatest && !time.Now().Before(c.nextRepair)
+}
+
+// needsEntry reports whether bad chunks have been found that the log does not name. A flipped bit leaves no other trace.
+func (c *checker) needsEntry() bool {
+	return c.progress != nil && len(c.progress.Bad) > 0 && len(c.follower.end.last.Checked.Bad) == 0
 }
 
 // problem returns what the operator should know, or nil.

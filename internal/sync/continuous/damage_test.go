@@ -354,6 +354,76 @@ func TestAnIdleFollowerReadsABoundedShareAndGetsToEveryFile(t *testing.T) {
 	})
 }
 
+// manyPhotos stores ten times as many as a check reads again, and returns the names of their chunks.
+func (w *world) manyPhotos() []string {
+	for i := range 1600 {
+		w.node.set(strconv.Itoa(i), fmt.Sprint("photo", i))
+	}
+	require.NoError(w.t, w.follower().Round(w.t.Context()))
+	w.sleep(time.Minute)
+	return w.store.names("chunks/")
+}
+
+func TestAChunkThatHasShrunkWithoutANewTimeIsFoundAtOnce(t *testing.T) {
+	inBubble(t, func(w *world) {
+		for _, name := range w.manyPhotos()[:5] {
+			w.store.files[name] = file{modified: w.store.files[name].modified.Add(-time.Hour)}
+		}
+		w.run(new(monitor))
+		w.sleep(2 * time.Minute)
+		require.Equal(w.t, w.node.snapshot(), must(w.restore(time.Time{})))
+	})
+}
+
+func TestAFullBackupAndARestartDoNotHideAnOverwrittenChunk(t *testing.T) {
+	inBubble(t, func(w *world) {
+		chunks := w.manyPhotos()
+		stop := w.run(new(monitor))
+		w.sleep(time.Minute)
+		w.node.set("later", "photo0")
+		w.sleep(time.Minute)
+		stop()
+		for _, name := range chunks[:5] {
+			w.store.files[name] = file{data: make([]byte, len(w.store.files[name].data)), modified: time.Now()}
+		}
+		w.sleep(time.Minute)
+		w.store.damage(w.store.entry(2), truncation) // so that the next round is a full backup
+		f := w.follower()
+		require.NoError(w.t, f.Round(w.t.Context()))
+		f.Close()
+		w.run(new(monitor))
+		w.sleep(2 * time.Minute)
+		require.Equal(w.t, w.node.snapshot(), must(w.restore(time.Time{})))
+	})
+}
+
+func TestARestartDoesNotForgetAFlippedBit(t *testing.T) {
+	inBubble(t, func(w *world) {
+		chunks, cluster := w.manyPhotos(), new(monitor)
+		w.node.refusesFull.Store(true)
+		w.store.damage(chunks[0], flip)
+		w.store.files[chunks[0]] = file{data: w.store.files[chunks[0]].data, modified: time.Now().Add(-time.Hour)}
+		stop := w.run(cluster)
+		w.sleep(12 * noticeTime)
+		require.True(w.t, cluster.fails())
+		stop()
+		w.run(cluster)
+		w.sleep(time.Minute)
+		require.True(w.t, cluster.fails())
+	})
+}
+
+func TestAMissingKeyIsNotBlamedOnTheFiles(t *testing.T) {
+	inBubble(t, func(w *world) {
+		w.cfg.Destination.Key = must(continuous.ParseKey([]byte(must(age.GenerateHybridIdentity()).String())))
+		w.edit(w.follower(), "a", "1")
+		w.store.damage("kvnode-backup", removal)
+		w.cfg.Destination.Key = continuous.Key{}
+		_, err := w.restore(time.Time{})
+		require.ErrorContains(w.t, err, "--key-file")
+	})
+}
+
 func TestSkippingAnIncrementLosesOnlyItsOwnChanges(t *testing.T) {
 	for _, number := range []int{1, 2, 23, 24} {
 		for _, kind := range []string{removal, truncation} {

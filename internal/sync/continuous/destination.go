@@ -50,6 +50,9 @@ const (
 func (e *FileError) Error() string { return "the backup's file " + e.File + " is " + e.Problem }
 func (e *FileError) Unwrap() error { return kv.ErrBadBackup }
 
+// Number is that of the first entry which needs the file, if that is neither a chunk nor the format file.
+func (e *FileError) Number() uint64 { return numberOf(e.File) }
+
 // IsArchived reports whether the file is in a storage class that cannot be read, such as Glacier.
 func (e *FileError) IsArchived() bool { return e.Problem == archived }
 

@@ -54,7 +54,7 @@
 //	log/THOUSANDS/NUMBER-ID    an entry, with its increment if that is small; in format 1, without -ID
 //	confirmed/THOUSANDS/NUMBER the confirmation of an entry; format 1 has none
 //	data/NUMBER-ID-PART        a part of a larger increment, or of a full backup
-//	uses/NUMBER-ID-PART        the chunks that its values have
+//	uses/NUMBER-ID-PART        the chunks that its values have, and their sizes
 //	erasures/NUMBER-ID-PART    its marks
 //	chunks/XX/NAME             a chunk, under its SHA-256, or an HMAC of that
 //

@@ -30,6 +30,8 @@ type entry struct {
 	NumUnlinkedMarks int    `cbor:"10,keyasint,omitempty"`
 	// Emptied has the time of the last state before a table may have lost its keys; see emptied.go.
 	Emptied map[string]int64 `cbor:"11,keyasint,omitempty"`
+	// Checked is as of the last check before it.
+	Checked progress `cbor:"13,keyasint,omitzero"`
 
 	// name is that of its file.
 	name string

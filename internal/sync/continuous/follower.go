@@ -100,7 +100,7 @@ func (f *Follower) Round(ctx context.Context) error {
 		return ErrNoTables
 	case isEmpty:
 		return nil // a new server, which must not claim the destination before it is restored
-	case a.summary.HasChanges, f.maintenance.needsEntry():
+	case a.summary.HasChanges, f.maintenance.needsEntry(), f.checker.needsEntry():
 		err = f.append(ctx, a, isFull)
 	case !f.end.isConfirmed():
 		// An older sibling could still take the place of the last entry, but not that of its successor.
@@ -258,6 +258,7 @@ func (f *Follower) nextEntry(last *entry, a *answer, changes stream, isFull bool
 		name: entryName(changes.ID),
 	}
 	e.Emptied = f.emptiedTables(last, a)
+	e.Checked = *cmp.Or(f.checker.progress, &last.Checked)
 	e.Oldest = cmp.Or(max(last.Oldest, f.maintenance.oldest.First), e.Number)
 	if a.summary.HasChanges && !isFull {
 		e.LastChange = e.Number

@@ -91,6 +91,7 @@ func (s *State) readTables(ctx context.Context, m *merger, at *entry, end logEnd
 			return r.finish(ctx)
 		}
 		g = earlier.Generation
+		s.FullTime = time.UnixMilli(g.Began)
 	}
 }
 

@@ -310,12 +310,17 @@ func (d Destination) entryAtEnd(ctx context.Context, end logEnd) (*entry, error)
 
 // open finds the end of a log that has an intact entry. That proves the format and the key, so it needs no format file.
 func (d Destination) open(ctx context.Context) (logEnd, error) {
-	if _, err := d.checkFormat(ctx); err != nil && !isFileError(err) {
-		return logEnd{}, err
+	_, unmarked := d.checkFormat(ctx)
+	if unmarked != nil && !isFileError(unmarked) {
+		return logEnd{}, unmarked
 	}
 	end, err := d.findEnd(ctx)
-	if err == nil && end.last == nil {
-		end.last, err = d.entryAtEnd(ctx, end)
+	if err != nil || end.last != nil {
+		return end, err
+	}
+	end.last, err = d.entryAtEnd(ctx, end)
+	if unmarked != nil && problemOf(err) == damaged {
+		return end, d.unusable("has lost its file " + formatFile + ", and no entry can be read: if it is encrypted, pass the right key with --key-file")
 	}
 	return end, err
 }

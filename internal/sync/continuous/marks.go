@@ -100,10 +100,8 @@ func (r *marksReader) addLater(name string, file marksFile) {
 
 // complete takes from the increments the marks whose files are bad or missing.
 func (r *marksReader) complete(ctx context.Context, end logEnd) error {
-	for name, err := range r.bad {
-		if isOfLostEntry := numberOf(name) > end.last.Number; isOfLostEntry {
-			return err
-		}
+	if err := r.checkLostEnd(ctx, end); err != nil {
+		return err
 	}
 	for _, last := range []string{end.confirmed.LastMarks, end.last.lastMarks()} {
 		if err := r.followLinks(ctx, last); err != nil {
@@ -112,6 +110,26 @@ func (r *marksReader) complete(ctx context.Context, end logEnd) error {
 	}
 	if r.numUnlinked < end.last.NumUnlinkedMarks-r.after.NumUnlinkedMarks {
 		return r.readIncrements(ctx, end.last)
+	}
+	return nil
+}
+
+// checkLostEnd fails if the last entry cannot be read, and no confirmation says which marks it had.
+func (r *marksReader) checkLostEnd(ctx context.Context, end logEnd) error {
+	if end.isIntact() || end.isConfirmed() {
+		return nil
+	}
+	_, err := r.from.entryAtEnd(ctx, end)
+	bad, isOfFile := errors.AsType[*FileError](err)
+	// Format 1 has no confirmations, so the files of marks that are there must do.
+	isOfFormat1 := isOfFile && bad.File == numberedName(logFolder, end.number) && !end.last.Changes.HasLinkedMarks
+	if !isOfFormat1 {
+		return err
+	}
+	for name, err := range r.bad {
+		if numberOf(name) > end.last.Number {
+			return err
+		}
 	}
 	return nil
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/zeebo/xxh3"
 	"golang.org/x/time/rate"
 
+	"github.com/kvnode/kvnode/internal/model/ref"
 	"github.com/kvnode/kvnode/internal/sync/continuous/objects"
 )
 
@@ -37,7 +38,7 @@ type scrubber struct {
 	// generation is the one whose files are known. files has those that have been read, apart from the chunks.
 	generation generation
 	files      map[string]*knownFile
-	// chunks has the IDs in those of usesFolder, one after another.
+	// chunks has the elements of those of usesFolder, one after another.
 	chunks spool
 	// chunksSince is the time, by the store's clock, from which a modified chunk has not been read.
 	chunksSince time.Time
@@ -81,6 +82,9 @@ func (s *scrubber) check(ctx context.Context, end logEnd) (numListed int, _ erro
 	s.width = s.nextWidth()
 	s.listed, s.numListed, s.numBytes = map[string]objects.Info{}, 0, 0
 	defer func() { s.listed = nil }()
+	if err := s.resume(ctx, end.last); err != nil {
+		return 0, err
+	}
 	if err := s.checkFiles(ctx, end.last); err != nil {
 		return 0, err
 	}
@@ -90,6 +94,42 @@ func (s *scrubber) check(ctx context.Context, end logEnd) (numListed int, _ erro
 	s.cursor += s.width
 	s.lastEnded, s.lastBytes = time.Now(), s.numBytes
 	return s.numListed, s.renewMarkers(ctx, end)
+}
+
+// progress is what the checks have found out about the chunks. Entries carry it, so that a restart does not lose it.
+type progress struct {
+	// Since is scrubber.chunksSince, in Unix milliseconds. Bad has some of the badChunks while the state needs one of them.
+	Since int64      `cbor:"1,keyasint,omitempty"`
+	Bad   []ref.Hash `cbor:"2,keyasint,omitempty"`
+}
+
+// resume continues where the author of an entry was, in a follower's first check.
+func (s *scrubber) resume(ctx context.Context, last *entry) error {
+	if !s.chunksSince.IsZero() {
+		return nil
+	}
+	for _, id := range last.Checked.Bad {
+		s.bad.add(id)
+	}
+	if last.Checked.Since != 0 {
+		s.chunksSince = time.UnixMilli(last.Checked.Since)
+		return nil
+	}
+	// Nobody has checked yet. The chunks of the oldest full backup, which may be terabytes, are left to the rereading.
+	first, err := s.from.earliestFile(ctx, last.Oldest)
+	s.chunksSince = first.Modified
+	return err
+}
+
+// progress follows a check that has returned err.
+func (s *scrubber) progress(err error) (p progress) {
+	if !s.chunksSince.IsZero() {
+		p.Since = s.chunksSince.UnixMilli()
+	}
+	if err != nil {
+		p.Bad = s.bad.some()
+	}
+	return p
 }
 
 // nextWidth returns the share of the unchanged files that a check reads, as a fraction of 2^64.

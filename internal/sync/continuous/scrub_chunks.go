@@ -6,7 +6,9 @@ import (
 	"context"
 	"encoding/hex"
 	"io"
+	"maps"
 	"path"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -16,7 +18,7 @@ import (
 )
 
 const (
-	idBytes = int64(len(ref.Hash{}))
+	usedChunkBytes = int64(len(usedChunk{}))
 	// maxChunksAtOnce bounds the memory of a check to about 40 MiB. More chunks are checked in groups.
 	maxChunksAtOnce = 1 << 19
 	// maxBadChunks is how many damaged chunks one full backup replaces. Missing, truncated and archived ones do not count.
@@ -24,10 +26,10 @@ const (
 )
 
 func (s *scrubber) addChunks(ctx context.Context, list string) error {
-	ids, err := readAs[[]ref.Hash](ctx, s.from, list)
-	for _, id := range ids {
+	chunks, err := readAs[[]usedChunk](ctx, s.from, list)
+	for _, c := range chunks {
 		if err == nil {
-			_, err = s.chunks.Write(id[:])
+			_, err = s.chunks.Write(c[:])
 		}
 	}
 	return err
@@ -35,17 +37,9 @@ func (s *scrubber) addChunks(ctx context.Context, list string) error {
 
 // checkChunks does not stop at a bad chunk, because the next full backup replaces only those that are known.
 func (s *scrubber) checkChunks(ctx context.Context, last *entry) error {
-	if s.chunksSince.IsZero() {
-		// The full backup has found the older ones in place, and with the right size.
-		first, err := s.from.earliestFile(ctx, last.Generation.First)
-		if err != nil {
-			return err
-		}
-		s.chunksSince = first.Modified
-	}
 	// The chunks of later entries are stored after the last one.
 	pass := chunkPass{scrubber: s, nextSince: s.listed[last.name].Modified}
-	for _, prefix := range chunkGroups(s.chunks.size / idBytes) {
+	for _, prefix := range chunkGroups(s.chunks.size / usedChunkBytes) {
 		if err := pass.checkGroup(ctx, prefix); err != nil {
 			return err
 		}
@@ -89,11 +83,13 @@ func (p *chunkPass) checkGroup(ctx context.Context, prefix string) error {
 	}
 	err = each(s.from.Store.Walk(ctx, prefix), func(file objects.Info) error {
 		s.numListed++
-		if id, _ := ref.ParseHash(path.Base(file.Name)); unseen[id] && file.Name == chunkName(id) {
-			delete(unseen, id)
-			return p.checkChunk(ctx, id, file)
+		id, _ := ref.ParseHash(path.Base(file.Name))
+		size, isNeeded := unseen[id]
+		if !isNeeded || file.Name != chunkName(id) {
+			return nil
 		}
-		return nil
+		delete(unseen, id)
+		return p.checkChunk(ctx, id, file, size)
 	})
 	if err != nil {
 		return err
@@ -104,26 +100,31 @@ func (p *chunkPass) checkGroup(ctx context.Context, prefix string) error {
 	return nil
 }
 
-func (s *scrubber) chunksWith(prefix string) (map[ref.Hash]bool, error) {
+// chunksWith returns the sizes of the needed chunks whose names have a prefix.
+func (s *scrubber) chunksWith(prefix string) (map[ref.Hash]int64, error) {
 	all, digits := bufio.NewReader(s.chunks.section(0, s.chunks.size)), strings.TrimPrefix(prefix, chunksFolder)
-	found := map[ref.Hash]bool{}
-	var id ref.Hash
-	for range s.chunks.size / idBytes {
-		if _, err := io.ReadFull(all, id[:]); err != nil {
+	sizes := map[ref.Hash]int64{}
+	var c usedChunk
+	for range s.chunks.size / usedChunkBytes {
+		if _, err := io.ReadFull(all, c[:]); err != nil {
 			return nil, err
 		}
-		if strings.HasPrefix(hex.EncodeToString(id[:1]), digits) {
-			found[id] = true
+		if strings.HasPrefix(hex.EncodeToString(c[:1]), digits) {
+			sizes[c.id()] = max(sizes[c.id()], c.storedSize())
 		}
 	}
-	return found, nil
+	return sizes, nil
 }
 
-func (p *chunkPass) checkChunk(ctx context.Context, id ref.Hash, file objects.Info) error {
+func (p *chunkPass) checkChunk(ctx context.Context, id ref.Hash, file objects.Info, size int64) error {
 	s := p.scrubber
 	s.numBytes += countedBytes(file)
-	if file.IsArchived {
+	switch {
+	case file.IsArchived:
 		p.firstBad = cmp.Or[error](p.firstBad, &FileError{file.Name, archived})
+		return nil
+	case size != 0 && size != file.Size:
+		p.firstBad = cmp.Or[error](p.firstBad, &FileError{file.Name, damaged})
 		return nil
 	}
 	if !file.Modified.Before(p.nextSince) {
@@ -175,6 +176,15 @@ func (b *badChunks) add(id ref.Hash) {
 		delete(b.ids, other)
 	}
 	b.ids[id] = true
+}
+
+// some returns as many as an entry may have.
+func (b *badChunks) some() []ref.Hash {
+	const maxInEntry = 100
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	all := slices.Collect(maps.Keys(b.ids))
+	return all[:min(len(all), maxInEntry)]
 }
 
 func (b *badChunks) remove(id ref.Hash) {

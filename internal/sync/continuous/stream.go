@@ -2,6 +2,7 @@ package continuous
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
 	"io"
 	"iter"
@@ -69,6 +70,18 @@ func (r *partsReader) Read(p []byte) (int, error) {
 	r.left = r.left[n:]
 	return n, r.err
 }
+
+// usedChunk is an element of a file in usesFolder: a chunk's ID, followed by the size of its file. Format 1 has only the
+// ID, so its size reads as 0. Decoded as a ref.Hash, it is the ID.
+type usedChunk [len(ref.Hash{}) + 4]byte
+
+func newUsedChunk(id ref.Hash, storedSize int64) usedChunk {
+	return usedChunk(binary.BigEndian.AppendUint32(id[:], uint32(storedSize)))
+}
+
+func (c usedChunk) id() ref.Hash { return ref.Hash(c[:]) }
+
+func (c usedChunk) storedSize() int64 { return int64(binary.BigEndian.Uint32(c[len(ref.Hash{}):])) }
 
 func chunkName(id ref.Hash) string { return fmt.Sprintf("%s%02x/%s", chunksFolder, id[0], id) }
 

@@ -81,7 +81,7 @@ type upload struct {
 
 	out        stream
 	table      string
-	unlisted   []ref.Hash
+	unlisted   []usedChunk
 	chunkBytes atomic.Int64
 }
 
@@ -159,7 +159,7 @@ func (u *upload) startChunks(ctx context.Context, transfers *errgroup.Group, r i
 	for c := range r.Chunks() {
 		id, table := u.to.Key.chunkID(c.Hash), u.table
 		u.follower.used.add(id)
-		u.unlisted = append(u.unlisted, id)
+		u.unlisted = append(u.unlisted, newUsedChunk(id, u.to.Key.storedSize(int64(c.Size))))
 		transfers.Go(func() error {
 			_, err, _ := u.follower.chunkUploads.Do(id.String(), func() (any, error) { return nil, u.storeChunk(ctx, c, id) })
 			switch {

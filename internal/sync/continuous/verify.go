@@ -22,6 +22,8 @@ type Verified struct {
 	LatestIntact time.Time `json:"latest_intact,omitzero"`
 	// IsLatestIntact says that no state is later than that.
 	IsLatestIntact bool `json:"is_latest_intact"`
+	// HasLostMarks says that no state can be restored, although one has its files, because a later erasure may be lost.
+	HasLostMarks bool `json:"has_lost_marks,omitempty"`
 }
 
 // Verify reads every file that some state needs. Missing and damaged files are in its result, and are not an error.
@@ -78,7 +80,16 @@ func (v *verifier) run(ctx context.Context, end logEnd) error {
 		}
 		number--
 	}
-	if v.candidate != nil {
+	if v.candidate == nil {
+		return nil
+	}
+	// The earlier states need all the marks that this one does.
+	switch err := new(erasures).readFiles(ctx, v.from, v.candidate, end); {
+	case errors.Is(err, ErrLostMarks):
+		v.out.HasLostMarks = true
+	case err != nil:
+		return err
+	default:
 		v.out.LatestIntact = v.candidate.Head.Time()
 		v.out.IsLatestIntact = v.candidate.Number == end.number
 	}

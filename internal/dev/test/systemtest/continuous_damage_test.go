@@ -81,10 +81,45 @@ func TestSkippingDamageNeverBringsBackAnErasedKey(t *testing.T) {
 		}
 	}
 
+	// Only the confirmation says which marks a lost last entry had.
+	damaged := b.without(marksFile(4), "confirmed/000000/000000004")
+	require.NoError(t, os.Truncate(must(filepath.Glob(filepath.Join(damaged.Store.String(), entryFile(4))))[0], 0))
+	for _, skipping.At = range []time.Time{{}, first} {
+		_, _, err := damaged.selected(skipping, empty)
+		require.ErrorIs(t, err, continuous.ErrLostMarks)
+	}
+	require.Zero(t, must(damaged.Verify(ctx)).LatestIntact)
+	_, _, err := damaged.without(entryFile(4)).selected(continuous.Selection{}, empty)
+	require.NoError(t, err, "the advice is to remove the files from that number on")
+
 	_, gaps, err := b.without(entryFile(3)).selected(continuous.Selection{SkipsDamaged: true}, empty)
 	require.NoError(t, err)
 	require.Len(t, gaps, 1)
 	require.Equal(t, []string{"docs"}, gaps[0].Tables)
+}
+
+func TestAnErasureIsSavedAlthoughItsTableIsDroppedAtOnce(t *testing.T) {
+	t.Parallel()
+	ctx, old, b := testContext(t), open(t, onDisk(t, "a", t.TempDir())), newFollowed(t)
+	kinds := map[string]kv.TableOptions{"dropped": {}, "replaced": {}, "photos": {Copies: 1}}
+	must(old.CreateTable(ctx, "other", kv.TableOptions{}))
+	for table, options := range kinds {
+		must(old.CreateTable(ctx, table, options))
+		must(old.Put(ctx, table, oneKey("secret", "1")))
+		must(old.Put(ctx, table, oneKey("kept", "1")))
+	}
+	before := b.save(old)
+	for table := range kinds {
+		must(old.Erase(ctx, table, []string{"secret"}))
+		require.NoError(t, old.DropTable(ctx, table))
+	}
+	must(old.CreateTable(ctx, "replaced", kv.TableOptions{Consistency: kv.Strong}))
+	b.save(old)
+	restored := b.restore(before, open(t, onDisk(t, "b", t.TempDir())))
+	for table := range kinds {
+		require.NoError(t, errOf(restored.Get(ctx, table, "kept")), table)
+		require.ErrorIs(t, errOf(restored.Get(ctx, table, "secret")), kv.ErrNotFound, table)
+	}
 }
 
 // withoutEntries is a store at which every upload ends just before its entry.
