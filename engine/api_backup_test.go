@@ -318,7 +318,7 @@ func TestSecondMergeChangesNothing(t *testing.T) {
 		put(t, a, "carts", " ", "younger")
 		put(t, a, "carts", "only here", "x")
 		out := restore(t, a, backup, kv.RestoreAs(kv.RestoreMerge))
-		require.Equal(t, kv.RestoredTable{Name: "carts", Written: 3, Beside: 1, Equal: 3, Conflicts: 1}, out.Tables[1])
+		require.Equal(t, kv.RestoredTable{Name: "carts", Written: 3, Beside: 1, Equal: 3, Conflicts: 2}, out.Tables[1])
 		e := get(t, a, " ")
 		require.Len(t, e.Siblings, 2)
 		require.Equal(t, "younger", string(e.Siblings[1].Value), "what is restored keeps its date")

@@ -58,10 +58,13 @@ func TestFramesThatNoHelloFollowsAreBoundedAndDropped(t *testing.T) {
 	s := newSolo(t)
 	c := s.core()
 	frame := c.shared.codec.frame(frameMutations, mutationsFrame{Groups: []mutationGroup{{Delta: make([]byte, windowBytes/4)}}})
+	s.step(s.arrived(peerActor(9), frameMutations, mutationsFrame{}))
 	for range 8 {
 		s.step(Arrived{From: peerActor(9).String(), Payload: frame})
 	}
-	require.Len(t, c.early.frames, 4)
+	require.Len(t, c.early.frames, 5)
 	s.run(2 * c.shared.cfg.SuspectAfter)
+	require.Len(t, c.early.frames, 4, "on a slow link, the hello waits behind large frames")
+	s.run(maxPresumedTime)
 	require.Zero(t, c.early)
 }

@@ -17,8 +17,9 @@ const editOverhead = 400
 // restoredEdits converts the edits of an entry, whose versions have become the siblings.
 func restoredEdits(e *archive.Entry, siblings []replica.Version) (edits []replica.RestoredEdit) {
 	for i, saved := range e.Edits {
-		edit := replica.RestoredEdit{Sibling: saved.Sibling}
-		edit.SavedEdit = merge.SavedEdit{IsSibling: saved.Replaced == nil, IsForBase: saved.IsForBase, BaseIsPrevious: saved.BaseIsPrevious, Read: saved.Read}
+		edit := replica.RestoredEdit{
+			Sibling: saved.Sibling, IsSibling: saved.Replaced == nil, IsForBase: saved.IsForBase, BaseIsPrevious: saved.BaseIsPrevious, Read: saved.Read,
+		}
 		if edit.IsSibling {
 			edit.Version = siblings[saved.Sibling].ForMerge()
 		} else {

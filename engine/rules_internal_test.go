@@ -286,7 +286,7 @@ func TestMemberWhoseLargeFrameArrivesInPartsIsConnected(t *testing.T) {
 	s.hearing(2*transferTimeout, Heard{From: slow.String(), Lane: LaneBulk})
 	require.Equal(t, []clock.Actor{slow}, s.connected())
 	require.Len(t, s.core().repair.incoming, 1, "what was asked of it may wait behind the parts")
-	s.run(2 * s.core().shared.cfg.SuspectAfter)
+	s.run(s.core().shared.cfg.SuspectAfter + largePartTime + 2*TickInterval)
 	require.Empty(t, s.connected(), "no part comes any more")
 }
 

@@ -88,7 +88,7 @@ func (p Plan) savedEdits(siblings []Version) []SavedEdit {
 
 // savedEdit is the inverse of stepOf.
 func savedEdit(s step, siblings []Version) SavedEdit {
-	e := SavedEdit{Version: Version{Dot: s.edit.Dot, Stamp: s.edit.Time(), Value: s.edit.Value}, Base: asBase(s.base.Value), Read: s.base.Stamp}
+	e := SavedEdit{Dot: s.edit.Dot, Stamp: s.edit.Time(), Value: s.edit.Value, Base: asBase(s.base.Value), Read: s.base.Stamp}
 	var role Role
 	switch hasLastValue := s.edit.hasLastValue() && s.last.value.Kind == Present; {
 	case hasLastValue && e.Base.Kind == Absent:
@@ -163,7 +163,7 @@ func endedByVersion(edits []SavedEdit, siblings []Version, rules Rules) []SavedE
 	for _, v := range siblings {
 		isSkipped := !slices.ContainsFunc(edits, func(e SavedEdit) bool { return e.Dot == v.Dot })
 		if isSkipped {
-			return append(edits[:end], SavedEdit{Version: Version{Dot: v.Dot, Stamp: v.Time(), Value: v.Value}, Base: v.Value, IsSibling: true})
+			return append(edits[:end], SavedEdit{Dot: v.Dot, Stamp: v.Time(), Value: v.Value, Base: v.Value, IsSibling: true})
 		}
 	}
 	return nil

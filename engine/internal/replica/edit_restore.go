@@ -25,7 +25,11 @@ func (r *Replica) restoreWithEdits(w Write, old entry) Written {
 		return done.Dot
 	}
 	addSibling := func(v Version, author *merge.Metadata) Version {
-		past := ancestry.withMetadata(author.WithProvenance(w.Provenance))
+		past := ancestry
+		if past != nil && past != r.rootAncestry {
+			past = new(*ancestry) // each sibling has stamps of its own
+		}
+		past = past.withMetadata(author.WithProvenance(w.Provenance))
 		v = Version{Dot: newDot(), Stamp: r.untagged(v.Stamp), Value: v.Value, Deleted: v.Deleted, Ends: v.Ends, Past: past}
 		next.Versions = withVersion(next.Versions, v)
 		return v

@@ -13,7 +13,6 @@ import (
 	"github.com/kvnode/kvnode/internal/model/increment"
 )
 
-//nolint:gochecknoglobals // a flag of the test binary.
 var rewrite = flag.Bool("rewrite", false, "write the golden files")
 
 func TestEditsOfAnUnresolvedKeyStayReadable(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 func fillWithUnresolved(t *testing.T, n *kvnode.Node) []string {
 	t.Helper()
 	ctx := testContext(t)
-	must(n.CreateTable(ctx, "stock", kv.TableOptions{Documents: true, HandlerConfig: new(`{"/n":"sum","/title":"manual"}`)}))
+	must(n.CreateTable(ctx, "stock", kv.TableOptions{Documents: true, Removals: kv.RemovalsLose, HandlerConfig: new(`{"/n":"sum","/title":"manual"}`)}))
 	put := func(key, value, context string) string {
 		return must(n.Put(ctx, "stock", oneKey(key, value), kv.WithContext(context))).Contexts[0]
 	}
