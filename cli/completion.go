@@ -204,6 +204,7 @@ func choicesOf(flag string) []string {
 	return strings.Fields(map[string]string{
 		"output":      "table json csv",
 		"format":      "json jsonl ndjson csv tsv object",
+		"dialect":     "spreadsheet database plain",
 		"date-order":  "dmy mdy",
 		"ack":         "local one quorum all remote",
 		"type":        "set ordered_set bag redis",

@@ -29,6 +29,8 @@ var (
 type Reader struct {
 	// TrimsPadding removes the spaces around cells. Spaces inside quotes are kept.
 	TrimsPadding bool
+	// Dialect is Spreadsheet if it is empty.
+	Dialect Dialect
 
 	text      *bufio.Reader
 	separator byte
@@ -38,6 +40,14 @@ type Reader struct {
 	wasCR     bool // the last byte was a CR
 	cell      []byte
 	row       []string
+	lineEnd   string // of the first row
+
+	// These describe the last row: its bytes if it is TSV, whether a cell was quoted, and the
+	// indexes of the cells that are NULL.
+	raw       []byte
+	hasQuoted bool
+	nulls     []int
+	detector  *detector // nil unless DetectDialect was called
 }
 
 // NewReader returns a Reader of rows that have at most limit bytes.
@@ -48,11 +58,23 @@ func NewReader(text io.Reader, separator byte, limit int) *Reader {
 // Read returns the next row and the line in which it begins, or io.EOF. An empty line is a row with
 // one empty cell. The slice is valid until the next call.
 func (r *Reader) Read() (row []string, line int, err error) {
+	row, line, err = r.readRow()
+	if r.lineEnd == "" {
+		r.lineEnd = r.lastLineEnd()
+	}
+	if r.detector != nil {
+		err = r.detector.check(r, err)
+	}
+	return row, line, err
+}
+
+func (r *Reader) readRow() (row []string, line int, err error) {
 	if next, _ := r.text.Peek(1); r.wasCR && string(next) == "\n" {
 		_, _ = r.text.Discard(1) // cannot fail: the byte is buffered
 		r.wasCR = false
 	}
 	line, r.row, r.left = r.line, r.row[:0], r.limit
+	r.raw, r.hasQuoted, r.nulls = r.raw[:0], false, r.nulls[:0]
 	for {
 		cell, end, err := r.readCell()
 		switch {
@@ -67,6 +89,17 @@ func (r *Reader) Read() (row []string, line int, err error) {
 	}
 }
 
+func (r *Reader) lastLineEnd() string {
+	switch next, _ := r.text.Peek(1); {
+	case !r.wasCR:
+		return "\n"
+	case string(next) == "\n":
+		return "\r\n"
+	default:
+		return "\r"
+	}
+}
+
 // readCell returns a cell and the byte that ends it. At the end of the text it returns the cell and
 // io.EOF.
 func (r *Reader) readCell() (cell string, end byte, err error) {
@@ -75,12 +108,18 @@ func (r *Reader) readCell() (cell string, end byte, err error) {
 	for err == nil && r.TrimsPadding && c == ' ' && c != r.separator {
 		c, err = r.next()
 	}
-	if err == nil && c == '"' {
+	allowsQuotes := r.Dialect != Database && r.Dialect != Plain
+	if err == nil && c == '"' && allowsQuotes {
+		r.hasQuoted = true
 		end, err = r.readQuoted()
 		return string(r.cell), end, err
 	}
 	for ; err == nil && !r.endsCell(c); c, err = r.next() {
-		r.cell = append(r.cell, c)
+		if c != '\\' || r.Dialect != Database {
+			r.cell = append(r.cell, c)
+		} else if err := r.readEscape(); err != nil {
+			return "", 0, err
+		}
 	}
 	if r.TrimsPadding {
 		return strings.TrimRight(string(r.cell), " "), c, err
@@ -116,7 +155,12 @@ func (r *Reader) closeQuoted(c byte, err error) (end byte, _ error) {
 	return c, err
 }
 
-func (r *Reader) endsCell(c byte) bool { return c == r.separator || c == '\n' || c == '\r' }
+func (r *Reader) endsCell(c byte) bool {
+	if c == '\r' && r.Dialect == Database && r.lineEnd == "\n" {
+		return false // MySQL does not escape the CR of a text from Windows
+	}
+	return c == r.separator || c == '\n' || c == '\r'
+}
 
 func (r *Reader) next() (byte, error) {
 	c, err := r.text.ReadByte()
@@ -130,5 +174,8 @@ func (r *Reader) next() (byte, error) {
 		r.line++
 	}
 	r.wasCR = c == '\r'
+	if r.separator == '\t' {
+		r.raw = append(r.raw, c)
+	}
 	return c, nil
 }

@@ -88,14 +88,19 @@ func (l *layout) openTable(text *bufio.Reader) (*csvTable, error) {
 	}
 	l.hasSemicolons = h.separator == ';'
 	isPadded := isPadded(head[h.offset:], h.separator)
+	sample := copyLines(head[h.offset:], err != nil)
 	_, _ = text.Discard(h.offset) // cannot fail: the bytes are buffered
 	t := &csvTable{layout: l, header: h, rows: csvfile.NewReader(text, h.separator, maxRowBytes)}
 	t.rows.TrimsPadding = true
+	t.rows.Dialect = l.dialect
 	if _, _, err = t.rows.Read(); err == nil {
 		err = t.checkHeader()
 	}
 	if t.rows.TrimsPadding = isPadded; err != nil {
 		return nil, &input.Error{Line: h.linesAbove + 1, Err: err}
+	}
+	if t.hasUnknownDialect() {
+		t.rows.DetectDialect(sample, t.needed)
 	}
 	return t, nil
 }
@@ -160,6 +165,7 @@ func (l *layout) rank(h header) []int {
 func (l *layout) headerAt(text []byte, separator byte) header {
 	rows := csvfile.NewReader(bytes.NewReader(text), separator, headerBytes)
 	rows.TrimsPadding = true
+	rows.Dialect = l.dialect
 	names, _, _ := rows.Read() // a line that does not parse is not the header
 	h := header{names: names, separator: separator}
 	for _, name := range names {
@@ -263,7 +269,7 @@ func (t *csvTable) next() (item importEntry, err error) {
 		item, err = t.parseRow(cells)
 	}
 	if err != nil {
-		return item, &input.Error{Line: line, Err: err}
+		return item, &input.Error{Line: line, Err: withDialectHint(err)}
 	}
 	if !t.isExport && !t.hasNotedSpaces && strings.TrimSpace(item.Key) != item.Key {
 		t.hasNotedSpaces = true
@@ -315,6 +321,9 @@ func (t *csvTable) parseRow(cells []string) (importEntry, error) {
 	}
 	if row.entry.KeyBase64 == nil {
 		return importEntry{}, fmt.Errorf("the cell in the column %s is empty: give the row a key, or remove it", shell.Quoted(t.columnOf(roleKey)))
+	}
+	if row.entry.ValueBase64 == nil && t.rows.IsNull(t.firstOf(roleValue, roleValueBase64)) {
+		return importEntry{}, fmt.Errorf("the cell in the column %s is NULL: give the row a value, remove it, or store whole rows with --records", shell.Quoted(t.columnOf(roleValue)))
 	}
 	if row.entry.ValueBase64 == nil {
 		row.entry.ValueBase64 = []byte{}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/kvnode/kvnode/cli/internal/csvfile"
 	"github.com/kvnode/kvnode/cli/internal/dates"
 	"github.com/kvnode/kvnode/cli/internal/peerexport"
 	"github.com/kvnode/kvnode/cli/internal/shell"
@@ -60,6 +61,8 @@ type layout struct {
 	format string
 	// separators are the CSV separators to try.
 	separators string
+	// dialect is empty unless --dialect is set.
+	dialect csvfile.Dialect
 	// roles maps names, normalized by foldName, to roles. chosen maps roles to the columns named by
 	// flags.
 	roles  map[string]role
@@ -110,7 +113,7 @@ func importFlags() []cli.Flag {
 		&cli.StringFlag{Name: "time-zone", Usage: "time `ZONE` for dates that have none, such as Europe/Paris or Local", DefaultText: "UTC"},
 		&cli.StringFlag{Name: "key-prefix", Usage: "put this `TEXT` before each imported key, such as space/ID/ to import into a space"},
 		&cli.BoolFlag{Name: "keep-going", Usage: "list the entries that the table refuses, as by its schema or check, import the others, and then fail"},
-		keyDepthFlag(), stringsFlag(),
+		dialectFlag(), keyDepthFlag(), stringsFlag(),
 	}, recordFlags()...)
 }
 
@@ -144,7 +147,7 @@ func defaultLayout(notef func(string, ...any)) *layout {
 // layoutOf reads the flags of an import.
 func (sh *commands) layoutOf(c *cli.Context) (*layout, error) {
 	l := defaultLayout(sh.Notef)
-	return l, cmp.Or(l.setFormat(c), l.setPeer(c), l.setRecords(c), l.setStrings(c), l.setColumns(c), l.setDates(c))
+	return l, cmp.Or(l.setFormat(c), l.setDialect(c), l.setPeer(c), l.setRecords(c), l.setStrings(c), l.setColumns(c), l.setDates(c))
 }
 
 func (l *layout) setFormat(c *cli.Context) error {
@@ -254,7 +257,10 @@ func (l *layout) entries(source io.Reader) iter.Seq2[importEntry, error] {
 
 // checkHead refuses a file whose start shows that it does not fit the flags.
 func (l *layout) checkHead(head []byte) error {
+	isJSON := l.format != "" && l.format != "csv"
 	switch {
+	case isJSON && l.dialect != "":
+		return errors.New("the file is JSON, which has no dialects: omit --dialect")
 	case l.peer != nil:
 		return nil // its reader checks
 	case l.format == "object":

@@ -215,6 +215,8 @@ func (t *csvTable) parseRecordRow(cells []string, line int) (importEntry, error)
 		case c.isDropped[i], name == "" && !hasText(cell):
 		case name == "":
 			return importEntry{}, fmt.Errorf("column %d has %s, but no name: name it in the header, or add --skip-column %s", i+1, shell.Quoted(cell), unnamedColumns)
+		case t.rows.IsNull(i):
+			d.add(name, []byte("null"))
 		default:
 			cells[i] = t.unguarded(cell, c.types[i], line)
 			value, err := t.valueOf(cells[i], c.types[i])
@@ -254,7 +256,7 @@ func (t *csvTable) noteTotals(key string, line int) {
 // unguarded removes the apostrophe that an export or a person has put before a formula.
 func (t *csvTable) unguarded(cell string, as columnType, line int) string {
 	text := csvfile.UnguardFormula(cell)
-	if as == typeText || text == cell {
+	if as == typeText || text == cell || !t.mayBeSpreadsheet() {
 		return cell
 	}
 	if !t.columns.hasNotedFormula {

@@ -61,6 +61,8 @@ func (sh *commands) putCommand() *cli.Command {
 			"2030-01-31T12:00:00Z, 31.01.2030 12:00 or Jan 31, 2030, or a Unix time in seconds or milliseconds. Rows that have already " +
 			"expired are skipped. An import is slow if every row has a different ttl, so use expires for such data. In JSON, a key or " +
 			"value that is not a string is stored as compact JSON.\n\n" +
+			"A spreadsheet quotes the cells of a TSV file, but MySQL and PostgreSQL write escapes such as \\n. If a row could be read either " +
+			"way and the file does not show which is right, the import stops and asks for --dialect.\n\n" +
 			"A JSON string is stored without its quotes. If a string such as \"1.10\" could then be taken for another value, the import " +
 			"stops and asks for --strings. That applies to any such string in --format object, and to entries if others have a number or a boolean.\n\n" +
 			"An import stops at the first error, and earlier rows stay stored. With --keep-going, it continues after a refused value. If a node in --addr fails, an import into a strong " +
