@@ -220,7 +220,7 @@ func (t *csvTable) checkHeader() error {
 }
 
 func (t *csvTable) checkEntryHeader() error {
-	read := []role{roleKey, roleKeyBase64, roleValue, roleValueBase64, roleTTL, roleExpires, rolePersistent}
+	read := []role{roleKey, roleKeyBase64, roleValue, roleValueBase64, roleTTL, roleExpires, rolePersistent, roleIsBase64}
 	for i, r := range t.header.roles {
 		if slices.Contains(read, r) && slices.Index(t.header.roles, r) < i {
 			return fmt.Errorf("the header has the column %s more than once: rename one", shell.Quoted(t.names[i]))

@@ -114,6 +114,7 @@ type jsonRow struct {
 	repeatsValues bool
 	// rawValue is the value as the file has it, and ignoredDoc a field named doc that no flag mentions.
 	rawValue, ignoredDoc []byte
+	valueName            string
 }
 
 func (r *jsonRow) setFields(object []byte, seen map[role]bool) error {
@@ -134,6 +135,9 @@ func (r *jsonRow) setFields(object []byte, seen map[role]bool) error {
 		if err := r.setField(string(name), as, raw); err != nil {
 			return err
 		}
+	}
+	if err := r.setValue(); err != nil {
+		return err
 	}
 	if err := peerexport.CheckEntry(r.rawValue, r.ignoredDoc); err != nil {
 		return err
@@ -208,12 +212,25 @@ func (r *jsonRow) setField(name string, as role, raw []byte) error {
 	case as == roleKey && isExtendedJSON(raw):
 		return extendedJSONKey(name, raw)
 	case as == roleValue:
-		r.rawValue = raw
-		return r.setText(name, as, raw, r.jsonValues.ofEntry)
+		r.valueName, r.rawValue = name, raw
 	default:
 		return r.setText(name, as, raw, textOf)
 	}
 	return nil
+}
+
+// setValue converts the value once all fields are known, since "base64" may follow it.
+func (r *jsonRow) setValue() error {
+	switch {
+	case r.rawValue == nil:
+		return nil
+	case !r.isBase64:
+		return r.setText(r.valueName, roleValue, r.rawValue, r.jsonValues.ofEntry)
+	case r.rawValue[0] != '"':
+		return fmt.Errorf("%s: expected a base64 string, not %s: correct it, or add --skip-column base64", r.valueName, shell.Truncate(string(r.rawValue)))
+	default:
+		return r.setText(r.valueName, roleValue, r.rawValue, textOf)
+	}
 }
 
 func (r *jsonRow) setText(name string, as role, raw []byte, convert func([]byte) ([]byte, error)) error {

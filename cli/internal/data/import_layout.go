@@ -36,10 +36,13 @@ const (
 	roleTTLMillis   role = "ttl_ms"
 	roleExpires     role = "expires"
 	rolePersistent  role = "persistent"
-	// roleMaybeExpiry and roleCondition cause an error, because ignoring such a column would
-	// silently drop what the file's author intended.
+	// roleIsBase64 says that the value is encoded, as in Cloudflare's {"value":"aGk=","base64":true}.
+	roleIsBase64 role = "base64"
+	// roleMaybeExpiry, roleCondition and roleMetadata cause an error, because ignoring such a column
+	// would silently drop what the file's author intended.
 	roleMaybeExpiry role = "expiry"
 	roleCondition   role = "condition"
+	roleMetadata    role = "metadata"
 	// roleContentType exists only in an export as CSV.
 	roleContentType role = "content_type"
 	// The remaining roles exist only in JSON.
@@ -130,7 +133,7 @@ func refuseImportFlags(c *cli.Context) error {
 func defaultLayout(notef func(string, ...any)) *layout {
 	l := &layout{separators: ",;\t|", roles: map[string]role{}, chosen: map[role]string{}, notesZone: true, notef: notef}
 	for _, r := range []role{
-		roleKey, roleKeyBase64, roleValue, roleValueBase64, roleTTL, roleTTLMillis, roleExpires, rolePersistent,
+		roleKey, roleKeyBase64, roleValue, roleValueBase64, roleTTL, roleTTLMillis, roleExpires, rolePersistent, roleIsBase64, roleMetadata,
 		roleValues, roleSiblings, roleBase, roleNew, roleMerged, roleDeleted, roleAbsent, roleType, roleHash, roleContent,
 	} {
 		l.roles[foldName(string(r))] = r

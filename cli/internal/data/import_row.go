@@ -75,6 +75,8 @@ type importRow struct {
 	// maybeExpiry names a column that looks like an expiry. It is an error unless another column
 	// sets the expiry.
 	maybeExpiry string
+	// isBase64 is the column base64. It does not apply to value_base64, which isDecoded marks.
+	isBase64, isDecoded bool
 }
 
 // set assigns a cell to its role. It may keep a reference to the cell's bytes. An empty cell is
@@ -85,6 +87,7 @@ func (r *importRow) set(name string, as role, text []byte) (err error) {
 		err = setBytes(&r.entry.KeyBase64, roleKey, text, as == roleKeyBase64)
 	case roleValue, roleValueBase64:
 		err = setBytes(&r.entry.ValueBase64, roleValue, text, as == roleValueBase64)
+		r.isDecoded = as == roleValueBase64
 	default:
 		if short := strings.TrimSpace(string(text)); short != "" {
 			err = r.setOption(name, as, short)
@@ -119,6 +122,14 @@ func (r *importRow) setOption(name string, as role, text string) (err error) {
 	case roleTTLMillis: // Only its presence matters: an entry with ttl_ms but without expires is rejected.
 		if text != "0" {
 			r.entry.TTLMillis = 1
+		}
+	case roleIsBase64:
+		if r.isBase64, err = parseYesNo(text); err != nil {
+			err = fmt.Errorf("%w; if the column does not say whether the value is encoded, %s", err, r.columnFlagHint(name, as, "skip"))
+		}
+	case roleMetadata:
+		if text != "{}" {
+			err = fmt.Errorf("a key has no metadata: %s to leave it out, or --records to store whole entries", r.columnFlagHint(name, as, "skip"))
 		}
 	case roleContentType:
 		r.entry.Content = &kv.Content{Type: text}
@@ -235,6 +246,8 @@ func parseYesNo(text string) (bool, error) {
 func (r *importRow) toEntry() (item importEntry, err error) {
 	e := &r.entry
 	hasOwnExpiry := !e.Expires.IsZero() || e.Persistent
+	// In Cloudflare's format, expiration_ttl overrides expiration, so that date cannot replace it.
+	mayIgnoreExpiry := r.ttl != 0 || hasOwnExpiry && foldName(r.maybeExpiry) != "expirationttl"
 	switch {
 	case e.KeyBase64 == nil:
 		return item, fmt.Errorf("%s is missing: use --key-column to choose another field", shell.Quoted(r.columnOf(roleKey)))
@@ -242,13 +255,33 @@ func (r *importRow) toEntry() (item importEntry, err error) {
 		return item, fmt.Errorf("key %s: %s is missing or null: use --value-column to choose another field", shell.Quoted(string(e.KeyBase64)), shell.Quoted(r.columnOf(roleValue)))
 	case r.ttl != 0 && hasOwnExpiry:
 		return item, fmt.Errorf("%s and expires or persistent both say when the key expires: drop one with --skip-column", r.columnOf(roleTTL))
-	case r.maybeExpiry != "" && r.ttl == 0 && !hasOwnExpiry:
+	case r.maybeExpiry != "" && !mayIgnoreExpiry:
 		return item, fmt.Errorf("%s may say when the key expires: add --expires-column %[2]s, --ttl-column %[2]s or --skip-column %[2]s",
 			shell.Quoted(r.maybeExpiry), shell.QuoteArg(r.maybeExpiry))
+	}
+	if err := r.decodeValue(); err != nil {
+		return item, err
 	}
 	if item.KV, err = e.toKV(); err != nil {
 		return item, errors.New(shell.TrimBadRequest(err))
 	}
 	item.ttl = r.ttl
 	return item, nil
+}
+
+// decodeValue applies the column base64.
+func (r *importRow) decodeValue() error {
+	encoded := string(r.entry.ValueBase64)
+	if !r.isBase64 || r.isDecoded || encoded == "" {
+		return nil
+	}
+	if column := r.columnOf(roleValue); foldName(column) != string(roleValue) {
+		return fmt.Errorf(`"base64" is true, but may not describe %s: rename that to "value" to decode it, or add --skip-column base64`, shell.Quoted(column))
+	}
+	value, err := base64.StdEncoding.DecodeString(encoded)
+	if err != nil {
+		return fmt.Errorf(`the value %s is not base64, although "base64" is true: correct it, or add --skip-column base64`, shell.Quoted(encoded))
+	}
+	r.entry.ValueBase64 = value
+	return nil
 }

@@ -48,7 +48,8 @@ func (sh *commands) putCommand() *cli.Command {
 			`--from imports CSV or TSV with a header, or JSON objects like {"key":"k","value":"v"}, in sequence or ` +
 			`in an array, as 'kvnode match' prints them. Binary data goes in "key_base64" and "value_base64". An ` +
 			`entry's "ttl", "expires" or "persistent" sets its expiry; --ttl applies to entries that have none of ` +
-			"these. Other columns are ignored. If a key appears twice, the last entry wins, unless the table is a bag.\n\n" +
+			`these. A value is decoded if "base64" is true, and "metadata" is an error. ` +
+			"Other columns are ignored. If a key appears twice, the last entry wins, unless the table is a bag.\n\n" +
 			"With --records, each whole row or object is stored as a JSON object, under the key in --key-column. A cell stays text, " +
 			"even 007, unless --column-type gives its column another type.\n\n" +
 			"If a cell is empty and its column's type is not text, the record does not get that field. A boolean is true, false, yes, " +
