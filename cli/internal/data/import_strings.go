@@ -5,6 +5,7 @@ package data
 // values. Where that matters, it stops and asks for --strings.
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -28,8 +29,14 @@ const (
 // jsonValues converts the values of one JSON file to the bytes to store.
 type jsonValues struct {
 	form stringForm
-	// hasScalar is set once an entry's value has been a number or a boolean. lookalike is the last string that has spelled one.
-	hasScalar bool
+	// scalars is for numbers and booleans, and containers for arrays and objects.
+	scalars, containers valueKind
+}
+
+// valueKind is what the entries so far have had of one kind of JSON value.
+type valueKind struct {
+	// isPresent is set once a value has been of this kind. lookalike is the first string that has spelled one.
+	isPresent bool
 	lookalike string
 }
 
@@ -63,19 +70,23 @@ func (v *jsonValues) ofMember(raw []byte) ([]byte, error) {
 }
 
 // ofEntry converts the value of an entry. An export writes every value as a string, so "1.10" is ambiguous only in a file
-// that has a number or a boolean too.
+// that has a number or a boolean too, and "[1]" only in one that has an array or an object.
 func (v *jsonValues) ofEntry(raw []byte) ([]byte, error) {
 	value, err := v.convert(raw)
-	if err != nil || v.form != stringsUnset || !isScalar(value) {
+	if err != nil || v.form != stringsUnset {
 		return value, err
 	}
-	if raw[0] == '"' {
-		v.lookalike = shell.Truncate(string(value))
-	} else {
-		v.hasScalar = true
+	kind, name := v.kindOf(value)
+	switch {
+	case kind == nil:
+		return value, nil
+	case raw[0] != '"':
+		kind.isPresent = true
+	case kind.lookalike == "" && json.Valid(value):
+		kind.lookalike = shell.Truncate(string(value))
 	}
-	if v.hasScalar && v.lookalike != "" {
-		return nil, fmt.Errorf("the file has numbers or booleans too, and %w", ambiguousString(v.lookalike))
+	if kind.isPresent && kind.lookalike != "" {
+		return nil, fmt.Errorf("the file has %s too, and %w", name, ambiguousString(kind.lookalike))
 	}
 	return value, nil
 }
@@ -87,9 +98,18 @@ func (v *jsonValues) convert(raw []byte) ([]byte, error) {
 	return textOf(raw)
 }
 
-// isScalar reports whether a text is a number or a boolean in JSON.
-func isScalar(text []byte) bool {
-	return len(text) > 0 && strings.ContainsRune("-0123456789tf", rune(text[0])) && json.Valid(text)
+// kindOf returns the kind of JSON value that a text starts like, and its name, or nil.
+func (v *jsonValues) kindOf(text []byte) (*valueKind, string) {
+	switch text = bytes.TrimSpace(text); {
+	case len(text) == 0:
+		return nil, ""
+	case strings.ContainsRune("-0123456789tf", rune(text[0])):
+		return &v.scalars, "numbers or booleans"
+	case text[0] == '[', text[0] == '{':
+		return &v.containers, "arrays or objects"
+	default:
+		return nil, ""
+	}
 }
 
 func ambiguousString(text string) error {

@@ -65,7 +65,8 @@ func (sh *commands) putCommand() *cli.Command {
 			"A spreadsheet quotes the cells of a TSV file, but MySQL and PostgreSQL write escapes such as \\n. If a row could be read either " +
 			"way and the file does not show which is right, the import stops and asks for --dialect.\n\n" +
 			"A JSON string is stored without its quotes. If a string such as \"1.10\" could then be taken for another value, the import " +
-			"stops and asks for --strings. That applies to any such string in --format object, and to entries if others have a number or a boolean.\n\n" +
+			"stops and asks for --strings. That applies to any such string in --format object, and to entries if others have a value of that kind: " +
+			"a number or a boolean, or an array or an object.\n\n" +
 			"An import stops at the first error, and earlier rows stay stored. With --keep-going, it continues after a refused value. If a node in --addr fails, an import into a strong " +
 			"table continues at another one. An import into a sharded table may have to be run again.\n\n" +
 			"In an eventual table, entries that have not changed are not written again. A key that was exported with a conflict gets " +
