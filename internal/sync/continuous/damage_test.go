@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -272,6 +273,27 @@ func TestARestartedFollowerNeverCallsADamagedBackupCurrent(t *testing.T) {
 			require.GreaterOrEqual(w.t, report.Behind, 2*time.Minute)
 			require.Contains(w.t, report.Problem, w.store.entry(2)+" is archived: remove the bucket's rule")
 		}
+	})
+}
+
+func TestAStandbyIsQuietAndTakesOverInTime(t *testing.T) {
+	inBubble(t, func(w *world) {
+		var log strings.Builder
+		active, cluster := w.follower(), new(monitor)
+		w.edit(active, "a", "0")
+		w.cfg.Log = slog.New(slog.NewTextHandler(&log, nil))
+		stop := w.run(cluster)
+		w.sleep(time.Second)
+		for i := range 100 {
+			w.edit(active, "a", strconv.Itoa(i))
+		}
+		w.node.set("a", "last")
+		w.sleep(70 * time.Second)
+		require.Equal(w.t, "last", must(w.restore(time.Time{}))["a"])
+		require.False(w.t, cluster.fails())
+		stop()
+		require.Equal(w.t, 1, strings.Count(log.String(), "stands by"))
+		require.NotContains(w.t, log.String(), "WARN")
 	})
 }
 

@@ -35,6 +35,8 @@ type status struct {
 	problem, advice error
 }
 
+func (s *status) isStandby() bool { return errors.Is(s.problem, ErrStandby) }
+
 // Run makes a round in every interval until ctx is done, and then a last one. It returns early only if isFatal is true of
 // the error of the first round, which is then a mistake in the settings.
 func (f *Follower) Run(ctx context.Context, to Reporter, isFatal func(error) bool) error {
@@ -85,30 +87,42 @@ type runner struct {
 }
 
 func (r *runner) note(began time.Time, err error) {
-	f, previous := r.follower, r.status.Load()
-	next := &status{current: began.Add(-f.maintenance.overdue()), advice: f.checker.advice()}
-	next.problem = cmp.Or(err, f.checker.problem(), f.maintenance.fullFailure, f.maintenance.task.failure)
-	switch {
-	case f.checker.damage != nil:
-		if cause := cmp.Or(err, f.maintenance.fullFailure); cause != nil && !errors.Is(cause, ErrStandby) {
-			next.problem = fmt.Errorf("%w, but has failed: %w", f.checker.damage, cause)
-		}
-		next.current = slices.MinFunc([]time.Time{r.lastCurrent(), began.Add(-unknownLag)}, time.Time.Compare)
-	case err != nil:
-		next.current = r.lastCurrent()
-	}
+	log, previous, next := r.follower.cfg.Log, r.status.Load(), r.statusAfter(began, err)
 	r.status.Store(next)
-	hasChanged := previous == nil || (previous.problem == nil) != (next.problem == nil)
+	hasChanged := previous == nil || (previous.problem == nil) != (next.problem == nil) || previous.isStandby() != next.isStandby()
 	switch {
+	case next.isStandby() && hasChanged:
+		log.Info("another follower writes to this destination, so this one stands by")
+	case next.isStandby():
+		// That can last for months, and is not a problem.
 	case next.problem == nil && hasChanged:
-		f.cfg.Log.Info("the backup is current", "destination", f.cfg.Destination.Store.String())
+		log.Info("the backup is current", "destination", r.follower.cfg.Destination.Store.String())
 	case next.problem != nil && (hasChanged || time.Since(r.warned) >= repeatedWarning):
 		r.warned = time.Now()
-		f.cfg.Log.Warn("the backup has a problem, and keeps trying", "error", next.problem)
+		log.Warn("the backup has a problem, and keeps trying", "error", next.problem)
 	}
 	if hasChanged && len(r.changed) == 0 {
 		r.changed <- struct{}{}
 	}
+}
+
+// statusAfter describes a round that has returned err.
+func (r *runner) statusAfter(began time.Time, err error) *status {
+	f := r.follower
+	s := &status{current: began.Add(-f.maintenance.overdue()), advice: f.checker.advice()}
+	s.problem = cmp.Or(err, f.checker.problem(), f.maintenance.fullFailure, f.maintenance.task.failure)
+	switch {
+	case s.isStandby():
+		s.current = r.timeOfLastEntry()
+	case f.checker.damage != nil:
+		if cause := cmp.Or(err, f.maintenance.fullFailure); cause != nil {
+			s.problem = fmt.Errorf("%w, but has failed: %w", f.checker.damage, cause)
+		}
+		s.current = slices.MinFunc([]time.Time{r.lastCurrent(), began.Add(-unknownLag)}, time.Time.Compare)
+	case err != nil:
+		s.current = r.lastCurrent()
+	}
+	return s
 }
 
 // lastCurrent does not count from the start of the process, or a follower that keeps restarting would seem current.
@@ -116,6 +130,10 @@ func (r *runner) lastCurrent() time.Time {
 	if previous := r.status.Load(); previous != nil {
 		return previous.current
 	}
+	return r.timeOfLastEntry()
+}
+
+func (r *runner) timeOfLastEntry() time.Time {
 	if last := r.follower.end.last; last != nil && last.Head.Time().Before(time.Now()) {
 		return last.Head.Time()
 	}
@@ -133,7 +151,7 @@ func (r *runner) report(ctx context.Context) {
 		case <-r.changed:
 		}
 		s := r.status.Load()
-		if s == nil || errors.Is(s.problem, ErrStandby) {
+		if s == nil || s.isStandby() {
 			continue // the cluster notices if no follower reports
 		}
 		err := r.send(ctx, s)
