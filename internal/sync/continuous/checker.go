@@ -15,7 +15,7 @@ const (
 	// is followed by one interval for each filesPerRound files that it has listed, which is one request to S3.
 	checkRounds   = 30
 	filesPerRound = 1000
-	// failedCheckRounds is the number of intervals after which a check is repeated that has failed or found damage.
+	// failedCheckRounds is the number of intervals after which a check is repeated that the store has failed.
 	failedCheckRounds = 3
 )
 
@@ -58,18 +58,28 @@ func (c *checker) startIfDue(ctx context.Context) {
 			if adviceErr == nil {
 				c.noteKeptVersions(advice)
 			}
-			if err == nil {
-				c.noteIntact(numListed)
-			} else {
-				c.noteFailure(began, err, end.last.Generation.First)
-			}
-			c.generation = end.last.Generation.First
 			if progress.Since != 0 {
 				c.progress = &progress
 			}
-			return err
+			return c.note(end.last.Generation.First, began, numListed, err)
 		}
 	})
+}
+
+// note takes the result of a check, and returns its error if that still matters.
+func (c *checker) note(generation uint64, began time.Time, numListed int, err error) error {
+	switch latest := c.follower.end.last; {
+	case err == nil:
+		c.noteIntact(numListed)
+	case latest == nil || latest.Generation.First != generation:
+		// A new generation has begun meanwhile, and the files of this one may have been removed for their age.
+		c.next = time.Time{}
+		return nil
+	default:
+		c.noteFailure(began, err, generation)
+	}
+	c.generation = generation
+	return err
 }
 
 func keptVersions(ctx context.Context, store objects.Store) (string, error) {
@@ -113,9 +123,7 @@ func (c *checker) noteFailure(began time.Time, err error, generation uint64) {
 	if isNews := c.damage == nil || generation != c.generation; isNews {
 		c.nextRepair = time.Now().Add(c.repairPause)
 	}
-	if c.repairPause > 0 {
-		c.next = c.inRounds(checkRounds)
-	}
+	c.next = c.inRounds(checkRounds) // or sooner, once a new generation has begun
 	advice := "a full backup follows"
 	if problemOf(err) == archived {
 		advice = "remove the bucket's rule that archives files; " + advice
