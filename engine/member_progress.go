@@ -29,8 +29,8 @@ import (
 const (
 	// largePayloadBytes is the size from which a payload is announced.
 	largePayloadBytes = 64 << 10
-	// largePartTime is added to the failure timeout during a large payload, which allows for 500 kbit/s. The sum is below
-	// the default AckTimeout, so that writes still succeed if the member has crashed.
+	// largePartTime is added to the failure timeout during a large payload, which allows for 500 kbit/s. Writes wait it
+	// out, so that they still succeed if the member has crashed.
 	largePartTime = 3500 * time.Millisecond
 	// presumedByteTime is the time of one byte at 1 Mbit/s, and maxPresumedTime about that of a full window.
 	presumedByteTime = 8 * time.Microsecond
@@ -156,14 +156,17 @@ func (m *membership) reportWaiting(p *peer) {
 
 // isSilent reports whether a peer counts as disconnected.
 func (en *env) isSilent(p *peer) bool {
-	timeout := en.failureTimeout(p)
-	return en.now.Sub(p.heard) > timeout && en.now.Sub(p.progress.expected) > timeout+largePartTime
+	return en.isUnheard(p) && en.now.Sub(p.progress.expected) > en.failureTimeout(p)+largePartTime
 }
 
-// answerTimeout returns how long a peer may take to answer a frame that was sent at the given time.
+// isUnheard is isSilent without the time that is added for a large payload.
+func (en *env) isUnheard(p *peer) bool { return en.now.Sub(p.heard) > en.failureTimeout(p) }
+
+// answerTimeout returns how long a peer may take to answer a frame that was sent at the given time. Presumed progress adds
+// only largePartTime, or one large write would hide for a minute that the peer no longer hears this node.
 func (en *env) answerTimeout(p *peer, sent time.Time) time.Duration {
-	if last := p.progress.last(en.now); sent.Sub(last) < largePartTime { // the frame may wait behind a large payload
-		return en.failureTimeout(p) + largePartTime + max(last.Sub(sent), 0)
+	if mayWaitBehindPayload := sent.Sub(p.progress.last(en.now)) < largePartTime; mayWaitBehindPayload {
+		return en.failureTimeout(p) + largePartTime + max(p.progress.shown.Sub(sent), 0)
 	}
 	return en.failureTimeout(p)
 }

@@ -220,3 +220,23 @@ func TestPromptAcknowledgementsOfOtherWritesAreNotProgress(t *testing.T) {
 	require.ErrorIs(t, w.err, kv.ErrNotAcknowledged)
 	require.LessOrEqual(t, w.took, DefaultConfig().AckTimeout+time.Second)
 }
+
+func TestALargeWriteDoesNotHideAMemberThatHearsNothing(t *testing.T) {
+	s := newSlowLeaf(t, kv.TableOptions{})
+	s.deliver = func(from, to string, _ Transmit) bool { return from != "a" || to != "leaf" }
+	s.start("a", randomItems(1, 4<<20))
+	s.run(DefaultConfig().SuspectAfter + largePartTime + 2*time.Second)
+	require.True(t, s.core("a").members.peers[s.core("leaf").shared.cfg.Actor].reachability.isUnresponsive)
+}
+
+func TestWriteSucceedsAfterAMemberHasCrashedDuringALargePayload(t *testing.T) {
+	s := newSlowLeaf(t, kv.TableOptions{})
+	s.core("a").shared.cfg.AckTimeout = 3 * time.Second // less than the wait, as 5 s is for a member at another site
+	s.deliver = func(_, _ string, e Transmit) bool { return len(e.Payload) < largePayloadBytes }
+	s.start("leaf", randomItems(1, 100_000))
+	s.step()
+	s.kill("leaf")
+	w := s.await(s.start("a", []kv.KV{{Key: "small"}}))
+	require.NoError(t, w.err)
+	require.Greater(t, w.took, 3*time.Second)
+}

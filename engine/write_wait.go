@@ -146,7 +146,11 @@ func (tr *ackTracker) extend(w *waiter) {
 			continue
 		}
 		n := tr.numLacked(p.actor, w)
-		if at := p.progress.last(tr.now); n > 0 && at.After(last) {
+		at := p.progress.last(tr.now)
+		if isAboutToBeDropped := !p.progress.expected.IsZero() && tr.isUnheard(p); isAboutToBeDropped {
+			at = tr.now // it has announced a large payload and may have crashed; the write then succeeds without it
+		}
+		if n > 0 && at.After(last) {
 			last = at
 		}
 		numLacking += n
