@@ -43,11 +43,16 @@ type checker struct {
 	keptVersions string
 }
 
+// isDue needs an intact end of the log.
+func (c *checker) isDue() bool {
+	mayBeRepaired := c.damage != nil && c.follower.end.last.Generation.First != c.generation
+	return !c.task.isRunning() && (mayBeRepaired || !time.Now().Before(c.next))
+}
+
 // startIfDue must be called between rounds, while the end of the log is intact.
 func (c *checker) startIfDue(ctx context.Context) {
 	end, began := c.follower.end, time.Now()
-	mayBeRepaired := c.damage != nil && end.last.Generation.First != c.generation
-	if c.task.isRunning() || began.Before(c.next) && !mayBeRepaired {
+	if !c.isDue() {
 		return
 	}
 	c.task.start(ctx, func(ctx context.Context) func() error {
@@ -112,7 +117,7 @@ func (c *checker) noteFailure(began time.Time, err error, generation uint64) {
 	if c.failingSince.IsZero() {
 		c.failingSince = began
 	}
-	// A bad sector fails every read of one file with an error of the store. That is as bad as a damaged file.
+	// A service may answer every read of one file with an internal error. That is as bad as a damaged file.
 	isLasting := time.Since(c.failingSince) >= checkRounds*cfg.Interval
 	if !isFileError(err) && !isLasting {
 		return

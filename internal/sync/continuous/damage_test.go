@@ -2,14 +2,17 @@ package continuous_test
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -304,17 +307,17 @@ func TestAFileThatNoReadGetsIsReplaced(t *testing.T) {
 			w.edit(f, key, "1")
 		}
 		f.Close()
-		badSector := w.store.entry(2)
+		unreadable := w.store.entry(2)
 		w.store.fault = func(verb, name string) error {
-			if verb == "read" && name == badSector {
-				return errors.New("input/output error")
+			if verb == "read" && name == unreadable {
+				return errors.New("internal error")
 			}
 			return nil
 		}
 		cluster := new(monitor)
 		w.run(cluster)
 		w.sleep(time.Minute)
-		require.Contains(w.t, cluster.status().Problem, "read the backup back: input/output error")
+		require.Contains(w.t, cluster.status().Problem, "read the backup back: internal error")
 		w.sleep(noticeTime)
 		require.Equal(w.t, w.node.snapshot(), must(w.restore(time.Time{})))
 		require.Empty(w.t, cluster.status().Problem)
@@ -508,5 +511,74 @@ func TestSkippingTheOnlyFullBackupKeepsTheIncrements(t *testing.T) {
 		w.store.damage(w.store.names("data/")[0], removal)
 		require.Equal(w.t, map[string]string{"c": "3"}, must(w.restoreSelection(continuous.Selection{SkipsDamaged: true})))
 		require.Equal(w.t, []string{"photos"}, w.gaps[0].Tables)
+	})
+}
+
+func TestABadSectorCountsAsDamage(t *testing.T) {
+	inBubble(t, func(w *world) {
+		f := w.follower()
+		for _, key := range []string{"a", "b", "c"} {
+			w.edit(f, key, "1")
+		}
+		f.Close()
+		oldMarks := "erasures/000000001-old-0"
+		w.store.files[oldMarks] = file{}
+		unreadable := []string{oldMarks}
+		w.store.fault = func(verb, name string) error {
+			if verb == "read" && slices.Contains(unreadable, name) {
+				return &fs.PathError{Op: "read", Path: name, Err: syscall.EIO}
+			}
+			return nil
+		}
+		require.Equal(w.t, w.node.snapshot(), must(w.restore(time.Time{})))
+		unreadable = append(unreadable, w.store.entry(2))
+		require.Equal(w.t, map[string]string{"a": "1", "c": "1"}, must(w.restoreSelection(continuous.Selection{SkipsDamaged: true})))
+	})
+}
+
+func TestAGapIsMeasuredFromTheAncestorAndNotFromItsSibling(t *testing.T) {
+	inBubble(t, func(w *world) {
+		ctx, first, second := w.t.Context(), w.follower(), w.follower()
+		w.edit(first, "a", "1")
+		require.NoError(w.t, second.Round(ctx))
+		w.sleep(time.Second)
+		w.store.fault = func(verb, name string) error {
+			if verb == "create" && name == "confirmed/000000/000000002" {
+				<-time.After(time.Minute)
+			}
+			return nil
+		}
+		w.node.set("b", "1")
+		done := make(chan error)
+		go func() { done <- first.Round(ctx) }()
+		w.sleep(time.Second)
+		for i := range 10_000 { // too many to be inside the entry
+			w.node.set(fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, i))), "")
+		}
+		w.node.set("a", "")
+		require.ErrorIs(w.t, second.Round(ctx), continuous.ErrStandby)
+		require.NoError(w.t, <-done)
+		require.NoError(w.t, first.Round(ctx))
+		w.store.damage(w.store.names("data/000000003")[0], removal)
+		require.Contains(w.t, must(w.restoreSelection(continuous.Selection{SkipsDamaged: true})), "a")
+		require.Equal(w.t, []string{"photos"}, w.gaps[0].Tables)
+	})
+}
+
+func TestAnIdleFollowerChecksTheUnconfirmedEntryOfOneThatHasDied(t *testing.T) {
+	inBubble(t, func(w *world) {
+		w.node.set("a", "1")
+		w.run(new(monitor))
+		w.sleep(time.Minute)
+		w.cfg.StartsWithFull = true
+		dying := w.follower()
+		require.NoError(w.t, dying.Round(w.t.Context()))
+		w.sleep(time.Second)
+		require.NoError(w.t, dying.Round(w.t.Context()))
+		dying.Close()
+		w.store.damage("confirmed/000000/000000002", removal)
+		w.store.damage(w.store.names("data/000000002")[0], truncation)
+		w.sleep(noticeTime)
+		require.Equal(w.t, w.node.snapshot(), must(w.restore(time.Time{})))
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"strings"
+	"syscall"
 
 	"github.com/fxamacker/cbor/v2"
 
@@ -153,6 +154,8 @@ func (d Destination) readStored(ctx context.Context, name string) ([]byte, error
 		return nil, &FileError{name, missing}
 	case errors.Is(err, objects.ErrArchived):
 		return nil, &FileError{name, archived}
+	case errors.Is(err, syscall.EIO): // a bad sector
+		return nil, &FileError{name, damaged}
 	}
 	return stored, err
 }

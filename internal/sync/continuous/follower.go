@@ -130,9 +130,12 @@ func (f *Follower) refresh(ctx context.Context) error {
 	}
 	hasGrown := f.isLoaded && end.number > f.end.number
 	isOwn := hasGrown && end.isIntact() && end.last.Author == f.id // its confirmation has failed
-	isUnchanged := end.number == f.end.number && end.id() == f.end.id()
+	if isUnchanged := f.isLoaded && end.isSameAs(f.end); isUnchanged {
+		f.hasUnconfirmed = false
+		return nil
+	}
 	f.setEnd(end)
-	if !isOwn && !isUnchanged {
+	if !isOwn {
 		f.maintenance.stop()
 	}
 	if isOfRival := hasGrown && !isOwn; isOfRival {
@@ -142,8 +145,8 @@ func (f *Follower) refresh(ctx context.Context) error {
 	return nil
 }
 
-// isEndCurrent also notices an outage or an emptied destination while the cluster is idle. It misses an entry of another
-// follower that is not confirmed, which appendEntry then finds.
+// isEndCurrent also notices an outage or an emptied destination while the cluster is idle. It looks for an unconfirmed entry
+// of another follower only before a check, since a listing costs more. Otherwise appendEntry finds that.
 func (f *Follower) isEndCurrent(ctx context.Context) (bool, error) {
 	if !f.end.isIntact() || f.hasUnconfirmed {
 		return false, nil
@@ -151,6 +154,12 @@ func (f *Follower) isEndCurrent(ctx context.Context) (bool, error) {
 	d := f.cfg.Destination
 	if hasLast, err := d.exists(ctx, f.end.last.name); !hasLast {
 		return false, err
+	}
+	if f.checker.isDue() {
+		hasNext, err := d.hasSibling(ctx, &entry{Number: f.end.number + 1})
+		if hasNext || err != nil {
+			return false, err
+		}
 	}
 	hasNext, err := d.exists(ctx, numberedName(confirmedFolder, f.end.number+1))
 	return !hasNext, err

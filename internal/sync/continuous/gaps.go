@@ -36,11 +36,13 @@ type skippedRun struct {
 	newer *entry
 	// lowest is the number of the oldest.
 	lowest uint64
+	// previous is the ID of the entry before that, if it is known. A sibling of that entry may have the changes already.
+	previous string
 	files  []FileError
 }
 
-func (r *skippedRun) add(number uint64, bad *FileError) {
-	r.lowest = number
+func (r *skippedRun) add(number uint64, previous string, bad *FileError) {
+	r.lowest, r.previous = number, previous
 	if len(r.files) < maxListedProblems {
 		r.files = append(r.files, *bad)
 	}
@@ -130,7 +132,7 @@ func (r *backwardReader) skip(bad *FileError) {
 	if continuesRun := r.hasSkipped(r.number + 1); !continuesRun {
 		r.runs = append(r.runs, skippedRun{newer: r.newer})
 	}
-	r.runs[len(r.runs)-1].add(r.number, bad)
+	r.runs[len(r.runs)-1].add(r.number, r.id, bad)
 }
 
 // hasSkipped reports whether an entry is the last one that was skipped.
@@ -166,7 +168,7 @@ func (r *backwardReader) finish(ctx context.Context) error {
 		return fmt.Errorf("%w: it has only the changes of table %s", kv.ErrBadBackup, partial[0])
 	}
 	for _, run := range r.runs {
-		older, err := s.from.lastReadable(ctx, "", run.lowest-1, r.number)
+		older, err := s.from.lastReadable(ctx, run.previous, run.lowest-1, r.number)
 		if err != nil {
 			return err
 		}

@@ -255,6 +255,10 @@ type logEnd struct {
 func (e logEnd) isIntact() bool    { return e.last != nil && e.last.Number == e.number }
 func (e logEnd) isConfirmed() bool { return e.confirmed.ID != "" }
 
+func (e logEnd) isSameAs(other logEnd) bool {
+	return e.number == other.number && e.confirmed == other.confirmed && e.id() == other.id() && e.isIntact() == other.isIntact()
+}
+
 // id is that of the entry with the highest number, or "" if it is not known.
 func (e logEnd) id() string {
 	if e.isIntact() {
