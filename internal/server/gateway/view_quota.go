@@ -486,6 +486,10 @@ func (v View) putFromLimited(ctx context.Context, table, key string, value io.Re
 		return kv.Written{}, err
 	}
 	// Only the bytes that arrive are reserved, so that a client cannot hold room by announcing them.
+	if w.counted == nil { // grow never lowers an estimate
+		v.gateway.storage.Finish(w.prefix, w.reserved, 0)
+		w.reserved = 0
+	}
 	if err := p.grow(ctx, w, 0); err != nil {
 		p.abandon()
 		return kv.Written{}, err
