@@ -60,11 +60,8 @@ func (sh *commands) restoreContinuous(c *cli.Context, name string, o kv.RestoreO
 			return explainReading(err)
 		}
 		defer state.Close()
-		if len(state.Tables()) == 0 {
-			return errors.New("the members of spaces do not go back, because removed ones would return: to do that anyway, use --replace --old-members")
-		}
-		if deletesNewerKeys := selection.Prefix != "" && o.Mode == kv.RestoreReplace; deletesNewerKeys && len(state.Gaps) > 0 {
-			return errors.New("restore: files are damaged, and --prefix with --replace would delete the keys that only they have: leave out --replace")
+		if err := checkState(state, selection, o); err != nil {
+			return err
 		}
 		sh.describeState(state)
 		err = apply(ctx, c, client, state, o)
@@ -73,6 +70,16 @@ func (sh *commands) restoreContinuous(c *cli.Context, name string, o kv.RestoreO
 		}
 		return err
 	})
+}
+
+func checkState(state *continuous.State, selection continuous.Selection, o kv.RestoreOptions) error {
+	if len(state.Tables()) == 0 {
+		return errors.New("the members of spaces do not go back, because removed ones would return: to do that anyway, use --replace --old-members")
+	}
+	if deletesNewerKeys := selection.Prefix != "" && o.Mode == kv.RestoreReplace; deletesNewerKeys && len(state.Gaps) > 0 {
+		return errors.New("restore: files are damaged, and --prefix with --replace would delete the keys that only they have: leave out --replace")
+	}
+	return nil
 }
 
 func (sh *commands) describeState(state *continuous.State) {

@@ -53,8 +53,8 @@ func (b followed) save(from *kvnode.Node) time.Time {
 	return at
 }
 
-func (b followed) archive(at time.Time, into *kvnode.Node) *bytes.Reader {
-	backup, _ := b.read(at, into)
+func (b followed) archive(into *kvnode.Node) *bytes.Reader {
+	backup, _ := b.read(time.Time{}, into)
 	return backup
 }
 
@@ -136,7 +136,7 @@ func TestIncrementsFromAnyNodeAddUpToABackup(t *testing.T) {
 			b.save(nodes[random.IntN(2)])
 			var want bytes.Buffer
 			require.NoError(t, n.Backup(ctx, &want))
-			require.Equal(t, linesOfBackup(&want), linesOfBackup(b.archive(time.Time{}, n)), "step %d", step)
+			require.Equal(t, linesOfBackup(&want), linesOfBackup(b.archive(n)), "step %d", step)
 		}
 	}
 }
@@ -203,7 +203,7 @@ func TestABackupHasTheHistoryTheTrashAndTheFieldStamps(t *testing.T) {
 	require.NoError(t, old.Backup(ctx, &file))
 	edits := must(old.History(ctx, "stock", "lamp", kv.HistoryQuery{})).Edits
 
-	for i, backup := range []*bytes.Reader{bytes.NewReader(file.Bytes()), b.archive(time.Time{}, old)} {
+	for i, backup := range []*bytes.Reader{bytes.NewReader(file.Bytes()), b.archive(old)} {
 		n := open(t, onDisk(t, "b", t.TempDir()))
 		must(n.Restore(ctx, backup))
 		require.Equal(t, edits, must(n.History(ctx, "stock", "lamp", kv.HistoryQuery{})).Edits)
@@ -300,7 +300,7 @@ func TestTheSamplesOfAContinuousBackupAndOfASavedHistoryAreRestored(t *testing.T
 	key := must(continuous.ParseKey(must(os.ReadFile(dir + "sample.key"))))
 	b, n := followed{continuous.Destination{Store: objects.Folder(dir + "destination"), Key: key}, t}, open(t, onDisk(t, "a", t.TempDir()))
 	require.Zero(t, must(b.Verify(ctx)).NumProblems)
-	for _, backup := range []*bytes.Reader{b.archive(time.Time{}, n), bytes.NewReader(must(os.ReadFile(dir + "history.kvnode")))} {
+	for _, backup := range []*bytes.Reader{b.archive(n), bytes.NewReader(must(os.ReadFile(dir + "history.kvnode")))} {
 		must(n.Restore(ctx, backup, kv.RestoreAs(kv.RestoreReplace)))
 		must(n.Undo(ctx, "stock", "lamp", must(n.History(ctx, "stock", "lamp", kv.HistoryQuery{})).Edits[1].ID))
 		require.JSONEq(t, `{"price":1,"note":"red"}`, string(must(n.Get(ctx, "stock", "lamp")).Value))

@@ -67,7 +67,7 @@ func TestUnresolvedKeysAreMergedAfterARestoreAsAtTheirSource(t *testing.T) {
 
 	cfg := onDisk(t, "b", t.TempDir())
 	restored := open(t, cfg)
-	for _, backup := range []*bytes.Reader{bytes.NewReader(file.Bytes()), followed.archive(time.Time{}, restored)} {
+	for _, backup := range []*bytes.Reader{bytes.NewReader(file.Bytes()), followed.archive(restored)} {
 		out := must(restored.Restore(ctx, backup))
 		require.Equal(t, []kv.RestoredTable{{Name: "stock", Written: 3, Conflicts: 3}}, out.Tables)
 		closeNode(t, restored)
