@@ -48,7 +48,9 @@ func (sh *commands) addIssuerCommand() *cli.Command {
 			"The provider's keys are found by OpenID Connect discovery, unless --keys, --secret-file or --dev is given. To change an " +
 			"issuer's limits, edit the file.\n\n" +
 			"A token must meet every --require, as in 'aal=aal2' for a second factor or 'is_anonymous=false'. If the claim is a list or " +
-			"has scopes, = asks that it contains the value, and != that it does not. A token without the claim meets neither.\n\n" +
+			"has scopes, = asks that it contains the value, and != that it does not. A token without the claim meets neither. " +
+			"Only != ignores case. Give one value in each requirement, and put it in double quotes if it has spaces, commas or the like. " +
+			"In a list, 'fva.1' names the second element, and 'amr.method' that member of each object.\n\n" +
 			"With --spaces, users can share the prefix space/ID/ of the --shared and --authored tables; see 'kvnode space'. Create the " +
 			"table for the members with 'kvnode table create TABLE --consistency strong'.\n\n" +
 			"A new issuer refuses tokens with the claim cnf, because nodes check no proof of possession. Its entry says so in a comment.",

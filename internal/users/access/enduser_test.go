@@ -238,6 +238,23 @@ func TestAnIssuerCanRequireClaims(t *testing.T) {
 		},
 		"scp=data": {[]claims{{"scp": "profile data"}}, []claims{{"scp": "database"}, {"scp": ""}}},
 		"level=2":  {[]claims{{"level": 2}}, []claims{{"level": 20}, {"level": 2.5}}},
+
+		`'provider!="anonymous"'`: {[]claims{{"provider": "password"}}, []claims{{"provider": "anonymous"}}},
+		`'groups="cn=a,o=b"'`:     {[]claims{{"groups": "cn=a,o=b"}}, []claims{{"groups": "cn=a"}}},
+		"'provider!=Anonymous'":   {[]claims{{"provider": "password"}}, []claims{{"provider": "anonymous"}}},
+		"role=Admin":              {[]claims{{"role": "Admin"}}, []claims{{"role": "admin"}}},
+		"'is_anonymous!=True'":    {[]claims{{"is_anonymous": false}}, []claims{{"is_anonymous": true}}},
+		"is_anonymous=False":      {[]claims{{"is_anonymous": false}}, []claims{{"is_anonymous": true}}},
+		"'is_anonymous!=yes'":     {nil, []claims{{"is_anonymous": true}}},
+		"'fva.1!=-1'":             {[]claims{{"fva": []int{-1, 0}}}, []claims{{"fva": []int{0, -1}}, {"fva": []int{0}}}},
+		"amr.method=totp": {
+			[]claims{{"amr": []claims{{"method": "password"}, {"method": "totp"}}}},
+			[]claims{{"amr": []claims{{"method": "password"}}}, {"amr": []string{"totp"}}, {"amr": []string{}}},
+		},
+		"'amr.method!=anonymous'": {
+			[]claims{{"amr": []claims{{"method": "password"}}}},
+			[]claims{{"amr": []claims{{"method": "otp"}, {"method": "anonymous"}}}, {"amr": []claims{{"kind": "anonymous"}}}},
+		},
 	} {
 		app := newApplication(t, "write: [t], require: ["+requirements+"]")
 		for _, token := range tokens.accepted {
@@ -249,9 +266,26 @@ func TestAnIssuerCanRequireClaims(t *testing.T) {
 			require.ErrorIs(t, err, access.ErrUnauthenticated, "%s: %v", requirements, token)
 		}
 	}
-	for _, wrong := range []string{"", "aal", "aal=", "=aal2", "!=x", "role != guest", "role!= guest", "role!==guest", "{role}!=guest"} {
+	for _, wrong := range []string{
+		"", "aal", "aal=", "=aal2", "!=x", "role != guest", "role!= guest", "role!==guest", "{role}!=guest",
+		"role!=a,b", "role!=a b", "role!=a|b", "role!=[a]", "role!=a*", "role!=''a''", "role!=“a”", "role=!a",
+		`role!="a`, `role!="a","b"`, `role!=""`, `scope!="a b"`,
+	} {
 		_, err := access.Parse([]byte(onlyAdmin + issuertest.New(t).Section("write: [t], require: ['"+wrong+"']")))
 		require.ErrorContains(t, err, "bad requirement", wrong)
+	}
+}
+
+func TestAnUnusableClaimIsNotReportedAsMissing(t *testing.T) {
+	t.Parallel()
+	claims := map[string]any{"amr": []map[string]any{{"method": "totp"}}, "is_anonymous": false}
+	for requirement, cause := range map[string]string{
+		"amr=totp":       "name one of its members",
+		"is_anonymous=0": "is a boolean",
+		"aal=aal2":       "have the provider add it",
+	} {
+		_, err := newApplication(t, "write: [t], require: ["+requirement+"]").login(t, "anna", claims)
+		require.ErrorContains(t, err, cause)
 	}
 }
 
