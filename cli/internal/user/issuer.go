@@ -17,6 +17,9 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
+// noRequirements is the value of --require that removes an issuer's earlier requirements.
+const noRequirements = "none"
+
 func (sh *commands) issuerCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
 		Name:  "issuer",
@@ -57,10 +60,10 @@ func (sh *commands) addIssuerCommand() *cli.Command {
 		Flags: []cli.Flag{
 			usersFileFlag(),
 			&cli.StringFlag{Name: "issuer", Usage: "the `URL` in the claim iss of the provider's tokens"},
-			shell.RepeatedFlag("audience", "a `NAME` that the claim aud must contain; if you give several, one is enough"),
+			shell.RepeatedFlag("audience", "a `NAME` that the claim aud must contain; if you repeat the flag, one is enough"),
 			&cli.StringFlag{Name: "audience-claim", Usage: "the `CLAIM` that has the audience in tokens without aud: azp or client_id"},
 			&cli.BoolFlag{Name: "refuse-bound-tokens", Usage: "refuse tokens with the claim cnf by a field instead of a comment; with =false, accept them"},
-			shell.RepeatedFlag("require", "accept only tokens with this `CLAIM=VALUE` or CLAIM!=VALUE; with --replace, 'none' removes all"),
+			shell.RepeatedFlag("require", "accept only tokens with this `CLAIM=VALUE` or CLAIM!=VALUE; --replace adds it to the earlier ones, unless you also give 'none'"),
 			&cli.StringFlag{Name: "keys", Usage: "`URL` or file of the provider's JSON Web Key Set"},
 			&cli.StringFlag{Name: "secret-file", Usage: "`FILE` with the secret of a provider that signs with HS256"},
 			&cli.BoolFlag{Name: "dev", Usage: "use no provider: create a key pair beside the users file, for 'kvnode user issuer sign'"},
@@ -97,6 +100,7 @@ func (sh *commands) addIssuer(c *cli.Context) error {
 			i.RefuseBoundTokens = old.RefuseBoundTokens
 		}
 		warnings = droppedRights(f.Issuer(i.Name), i)
+		warnings = append(warnings, keepRequirements(c, f.Issuer(i.Name), i)...)
 		if err := putIssuer(c, f, i); err != nil {
 			return err
 		}
@@ -133,10 +137,10 @@ func issuerOf(c *cli.Context, dir string) (*access.Issuer, error) {
 		AudienceClaim: c.String("audience-claim"), RefuseBoundTokens: c.Bool("refuse-bound-tokens"),
 		Spaces: c.String("spaces"), Shared: c.StringSlice("shared"), Authored: c.StringSlice("authored"),
 	}
-	if required := shell.RepeatedValues(c, "require"); !slices.Equal(required, []string{"none"}) {
-		i.Require = required
-	}
+	i.Require = without(shell.RepeatedValues(c, "require"), noRequirements)
 	switch {
+	case slices.ContainsFunc(i.Audiences, looksLikeList):
+		return nil, shell.Usagef("repeat --audience for each audience; if a single one has a comma, write it into the users file")
 	case len(i.Read)+len(i.Write)+len(i.Shared)+len(i.Authored) == 0 && i.Spaces == "":
 		return nil, shell.Usagef("specify what users get, as in --write 'notes:user/{sub}/'")
 	case c.Bool("dev") && i.Keys+i.Secret != "":
@@ -153,6 +157,16 @@ func issuerOf(c *cli.Context, dir string) (*access.Issuer, error) {
 		return nil, shell.Usagef("%s", err)
 	}
 	return i, nil
+}
+
+// looksLikeList reports whether an audience is like "web,phone". A distinguished name, such as "cn=phone,o=shop", is not.
+func looksLikeList(audience string) bool {
+	parts := strings.Split(audience, ",")
+	return len(parts) > 1 && slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(part, "=") })
+}
+
+func without(texts []string, removed ...string) []string {
+	return slices.DeleteFunc(slices.Clone(texts), func(text string) bool { return slices.Contains(removed, text) })
 }
 
 // relativeTo turns a path from the command line into one that is valid in a users file in dir.
@@ -197,6 +211,23 @@ func droppedRights(old, replacement *access.Issuer) (warnings []string) {
 	return warnings
 }
 
+// keepRequirements adds the requirements of old, which may be nil, to its replacement. Whoever adds a right or refuses
+// anonymous users must not let in those without a second factor. It returns notes for a user who may have meant to
+// change a requirement, since aal=aal1 beside aal=aal2 refuses everybody.
+func keepRequirements(c *cli.Context, old, replacement *access.Issuer) (notes []string) {
+	if old == nil || slices.Contains(shell.RepeatedValues(c, "require"), noRequirements) {
+		return nil
+	}
+	added := without(replacement.Require, old.Require...)
+	if len(added) > 0 {
+		for _, kept := range without(old.Require, replacement.Require...) {
+			notes = append(notes, fmt.Sprintf("kvnode: the issuer also keeps --require %q: to remove its earlier requirements, repeat the command with --require none", kept))
+		}
+	}
+	replacement.Require = slices.Concat(old.Require, added)
+	return notes
+}
+
 func putIssuer(c *cli.Context, f *access.File, i *access.Issuer) error {
 	switch old := f.Issuer(i.Name); {
 	case old == nil:
@@ -208,9 +239,7 @@ func putIssuer(c *cli.Context, f *access.File, i *access.Issuer) error {
 		old.Spaces, old.Shared, old.Authored = i.Spaces, i.Shared, i.Authored
 		old.AudienceClaim = i.AudienceClaim
 		old.RefuseBoundTokens = i.RefuseBoundTokens
-		if c.IsSet("require") { // whoever only adds a right must not let in users without a second factor
-			old.Require = i.Require
-		}
+		old.Require = i.Require
 	}
 	return applyPolicyFlags(c, f.Issuer(i.Name))
 }
