@@ -27,7 +27,17 @@ const (
 	timePerErasure, timePerPrefixErasure = 10 * time.Millisecond, 200 * time.Millisecond
 )
 
-var errNoSpaces = fmt.Errorf("%w: no such issuer has spaces: add them with 'kvnode user issuer add --spaces'", kv.ErrUnsupported)
+// errNoSpaces says whose spaces are missing. The issuer is empty if the request has named none.
+func (v View) errNoSpaces(issuer string) error {
+	cause := "no issuer has spaces"
+	switch {
+	case issuer != "":
+		cause = fmt.Sprintf("there are no spaces for the issuer %.80q", issuer)
+	case v.user.IsEndUser():
+		cause = "spaces are not turned on for the issuer of this login"
+	}
+	return fmt.Errorf("%w: %s: add them with 'kvnode user issuer add --spaces'", kv.ErrUnsupported, cause)
+}
 
 // Spaces returns the spaces of an issuer as the user sees them. The name may be empty if only one is possible.
 func (v View) Spaces(issuer string) (spaces.Caller, error) {
@@ -36,7 +46,7 @@ func (v View) Spaces(issuer string) (spaces.Caller, error) {
 	}
 	switch found := v.spacesOf(issuer); {
 	case len(found) == 0:
-		return spaces.Caller{}, errNoSpaces
+		return spaces.Caller{}, v.errNoSpaces(issuer)
 	case len(found) > 1:
 		return spaces.Caller{}, fmt.Errorf("%w: several issuers have spaces: name one with ?issuer= or --issuer", spaces.ErrBadRequest)
 	case !v.user.IsEndUser():
@@ -85,7 +95,7 @@ func (v View) EraseUser(ctx context.Context, user string) (spaces.ErasedUser, er
 	case v.user.IsEndUser() && user != v.user.Name():
 		return result, fmt.Errorf("%w: only an administrator can erase another user", access.ErrForbidden)
 	case v.user.IsEndUser() && len(v.spacesOf(issuer)) == 0:
-		return result, errNoSpaces
+		return result, v.errNoSpaces(issuer)
 	case !isKnown:
 		return result, fmt.Errorf("%w: name an end user as ISSUER:SUBJECT, with an issuer of the users file, not as %.80q", spaces.ErrBadRequest, user)
 	}

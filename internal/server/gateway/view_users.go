@@ -17,7 +17,7 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-var errNoProfiles = fmt.Errorf("%w: exceptions for a user are stored with the members of spaces, and no such issuer has spaces: "+
+var errNoProfiles = fmt.Errorf("%w: exceptions for a user are stored with the members of spaces, and this user's issuer has none: "+
 	"add them with 'kvnode user issuer add --spaces', or list the subject under blocked in the issuer's entry of the users file", kv.ErrUnsupported)
 
 // ledgerLister is a quota.Node that can list what it counts, by table.
@@ -103,7 +103,7 @@ func (v View) Blocks(issuer, knownVersion string) (spaces.Blocks, error) {
 	}
 	s := v.spacesOfUser(issuer)
 	if s == nil {
-		return spaces.Blocks{}, errNoSpaces
+		return spaces.Blocks{}, v.errNoSpaces(issuer)
 	}
 	return s.Blocks(knownVersion)
 }

@@ -105,10 +105,14 @@ func (e *noKeysError) Is(target error) bool { return target == kv.ErrNotReady }
 // providerOf selects the issuer by a token's claims, before they are verified.
 func (s *userSet) providerOf(t *issuer.Token) (*provider, error) {
 	err := fmt.Errorf("the users file has no issuer %.200q: add it with 'kvnode user issuer add'", t.Issuer)
+	var accepted []string
 	for _, p := range s.providers {
 		switch {
 		case p.Issuer.Issuer == t.Issuer:
-			if err = t.CheckAudience(p.Audiences, p.AudienceClaim); err != nil {
+			accepted = append(accepted, p.Audiences...)
+			if mismatch := t.CheckAudience(p.Audiences, p.AudienceClaim); mismatch != nil {
+				// A provider may have one entry for a page and one for an app. The advice names the audiences of both.
+				err = cmp.Or(t.CheckAudience(accepted, p.AudienceClaim), mismatch)
 				continue
 			}
 			if err := p.checkClaims(t); err != nil {

@@ -318,6 +318,12 @@ func TestAnIssuerCanAcceptSeveralAudiences(t *testing.T) {
 	}
 	_, err := app.login(t, "anna", map[string]any{"aud": "web,phone"})
 	require.ErrorIs(t, err, access.ErrUnauthenticated)
+	require.ErrorContains(t, err, `one for "web" or "phone"`)
+	_, err = app.login(t, "anna", map[string]any{"aud": nil})
+	require.ErrorContains(t, err, "no valid claim azp")
+	app.reload(t, withAudience("web")+strings.Replace(withAudience("phone"), "issuers:\n- {name: app", "- {name: second", 1))
+	_, err = app.login(t, "anna", map[string]any{"aud": "other"})
+	require.ErrorContains(t, err, `one for "web" or "phone"`)
 
 	for _, wrong := range []string{"[]", "[web, '']"} {
 		_, err = access.Parse([]byte(onlyAdmin + withAudience(wrong)))

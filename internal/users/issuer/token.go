@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 	"unicode"
@@ -133,15 +134,16 @@ func AudienceClaims() []string { return []string{"azp", "client_id"} }
 // CheckAudience returns an error unless the token names one of the audiences. fallback is one of AudienceClaims, or empty.
 // It counts only in a token without "aud", because the same application may also get tokens for other services.
 func (t *Token) CheckAudience(audiences []string, fallback string) error {
-	named, lacksAudience := t.Audience, t.claims["aud"] == nil
+	audienceClaim, named := "aud", t.Audience
+	lacksAudience := t.claims["aud"] == nil
 	if lacksAudience && fallback != "" {
-		named = t.Values(fallback)
+		audienceClaim, named = fallback, t.Values(fallback)
 	}
 	switch {
 	case slices.ContainsFunc(audiences, func(audience string) bool { return slices.Contains(named, audience) }):
 		return nil
 	case len(named) > 0:
-		return fmt.Errorf("the token is for the audience %.200q: ask the provider for one for %q", strings.Join(named, ", "), audiences[0])
+		return fmt.Errorf("the token is for the audience %.200q: ask the provider for one for %s", strings.Join(named, ", "), oneOf(audiences))
 	}
 	for _, claim := range AudienceClaims() {
 		if values := t.Values(claim); lacksAudience && len(values) > 0 {
@@ -149,7 +151,15 @@ func (t *Token) CheckAudience(audiences []string, fallback string) error {
 				"and set 'audience_claim: %s' in the users file", values[0], claim)
 		}
 	}
-	return errors.New("the token has no valid claim aud: have the provider add it, or send the token of a user who has logged in")
+	return fmt.Errorf("the token has no valid claim %s: have the provider add it, or send the token of a user who has logged in", audienceClaim)
+}
+
+func oneOf(names []string) string {
+	quoted := make([]string, len(names))
+	for i, name := range names {
+		quoted[i] = strconv.Quote(name)
+	}
+	return strings.Join(quoted, " or ")
 }
 
 // IsBound reports whether the token is meant to be valid only with the proof of a key (RFC 7800), as with DPoP.

@@ -119,6 +119,7 @@ func TestEveryRouteKeepsAnEndUserWithinThePrefixes(t *testing.T) {
 			switch class {
 			case ofSpaces:
 				require.Contains(t, got.body, `"unsupported"`, route)
+				require.Contains(t, got.body, "spaces are not turned on", route)
 			case filtered:
 				require.NotEqual(t, http.StatusForbidden, got.status, "%s: %s", route, got.body)
 				require.NotContains(t, got.body, hiddenKey, route)
