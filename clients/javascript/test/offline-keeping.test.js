@@ -243,6 +243,35 @@ test("an upload whose answer was lost does not undo an erasure", LIMIT, async (t
   assert.equal(await files.count({ prefix: "repeat/" }), 2);
 });
 
+test("the error of a cut upload ends when the upload is refused, diverges or is replaced", LIMIT, async (t) => {
+  const { browser, store, photos } = await logIn(t, "stale");
+  const endings = {
+    quota_exceeded: () => {},
+    diverged: (key) => files.put(key, "another file"),
+    replaced: (key) => photos.put(key, photo("b")),
+  };
+  for (const [ending, cause] of Object.entries(endings)) {
+    const key = `stale/${ending}`, cut = () => Promise.reject(new TypeError("the connection is cut"));
+    browser.intercept = (_, send, { method }) => method === "PUT" ? cut() : send();
+    await photos.put(key, photo("a", 300_000));
+    await until(() => store.status().error?.code === "unreachable");
+    await cause(key);
+    browser.intercept = (_, send) => send();
+    assert.equal(await store.sync().then(() => "replaced", ({ details }) => details.reason), ending);
+    assert.deepEqual([store.status().connected, store.status().error], [true, null], ending);
+    for (const write of store.status().blocked) await store.discard(write);
+  }
+});
+
+test("sync waits through a refused token, until its signal aborts or the token is accepted", LIMIT, async (t) => {
+  let token = "expired";
+  const [store] = await openNotes(t, new Browser([node], { token: () => token })), synced = store.sync();
+  await until(() => store.status().error?.code === "unauthenticated");
+  await assert.rejects(store.sync({ signal: AbortSignal.timeout(100) }), { name: "TimeoutError" });
+  token = tokenOf("waits");
+  await Promise.all([synced, store.sync()]);
+});
+
 test("an upload that is cut, or meets a login page, is repeated without asking", LIMIT, async (t) => {
   const { browser, store, photos } = await logIn(t, "cut");
   const page = () => new Response("Log in", { headers: { "Content-Type": "text/html" } });

@@ -33,6 +33,8 @@ export class Uploader {
   #failures = new Map();
   /** @type {{done: Promise<void>, controller: AbortController} | undefined} The delivery in progress. */
   #delivery;
+  /** @type {{position: number, message: string} | undefined} The last failure that was put into the status. */
+  #reported;
 
   /**
    * @param {Leader} leader
@@ -49,6 +51,8 @@ export class Uploader {
       await this.#awaitDelivery(connection);
       const { meta: { uploads = [] }, queue: { header: { round } } } = this.#leader.database;
       if (uploads.length === 0) this.#failures.clear();
+      // The upload that has failed may have been discarded or replaced since.
+      if (!uploads.some(({ position }) => position === this.#reported?.position)) this.#withdrawError();
       const times = uploads.map(({ position, reason }) => {
         if (reason === DIVERGED.reason) return Infinity;
         const failure = this.#failures.get(position);
@@ -110,7 +114,7 @@ export class Uploader {
       const isApplied = upload.isSent && present === cached?.hash;
       if (isApplied) note(origin);
       else {
-        if (!await this.#maySend(upload, present, signal)) return void await this.#update(upload, DIVERGED);
+        if (!await this.#maySend(upload, present, signal)) return void await this.#blockAsDiverged(upload);
         const sentAt = upload.isSent ? upload.sentAt : leader.database.queue.clusterTime(now());
         if (!await this.#update(upload, { isSent: true, replaces: present, sentAt })) return;
         isAttempted = true;
@@ -167,9 +171,35 @@ export class Uploader {
     const stalled = count >= STALL_AFTER && !isTemporary ? "stalled" : undefined;
     const pause = isRefused ? BLOCKED_PAUSE_MS : pauseAfter(count, error);
     this.#failures.set(upload.position, { count, round, dueAt: now().elapsed + pause });
-    if (!isRefused) this.#leader.notePush(error);
+    if (isRefused) this.#withdrawError();
+    else this.#reportError(upload, error);
     const reason = isRefused ? code : stalled, isSent = upload.isSent || isAttempted && !hadNoEffect(error);
     await this.#update(upload, { reason, isSent, round, message: error.message.slice(0, MAX_MESSAGE) });
+  }
+
+  /** @param {Upload} upload */
+  #blockAsDiverged(upload) {
+    this.#withdrawError();
+    return this.#update(upload, DIVERGED);
+  }
+
+  /**
+   * @param {Upload} upload
+   * @param {KvnodeError} error
+   */
+  #reportError({ position }, error) {
+    this.#reported = { position, message: error.message };
+    this.#leader.notePush(error);
+  }
+
+  /**
+   * Removes an upload's failure from the status, but no error of another task. If an attempt is cut and the next one
+   * is refused for the quota, no success follows that would end "unreachable".
+   */
+  #withdrawError() {
+    const { connected, error } = this.#leader.link, isShown = error && error.message === this.#reported?.message;
+    this.#reported = undefined;
+    if (connected && isShown) this.#leader.notePush(undefined);
   }
 
   /**
