@@ -4,6 +4,8 @@ import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { readOwned } from "../src/offline/lost-spaces.js";
+import { fetchSpaces } from "../src/offline/space-list.js";
 import { Browser, command, directory, Node, openNotes, until } from "./nodes.js";
 
 const LIMIT = { timeout: 240_000 }, USERS = ["--users", "users.yaml"];
@@ -169,6 +171,24 @@ for (const save of [inPlace, newServer, snapshot]) {
     assert.deepEqual(await app.members(space), ["dev:anna owner", "dev:ben writer", "dev:carl reader"]);
   });
 }
+
+test("a failed request for the members keeps those that another has just stored", LIMIT, async (t) => {
+  const { browser, store: { database } } = await (await start(t)).logIn("anna");
+  browser.goOffline();
+  const fetchWith = (changedAt, members) => {
+    const list = { spaces: [], version: Number.MAX_SAFE_INTEGER, changed_at_ms: { home: changedAt } };
+    const call = async (path) => Buffer.from(JSON.stringify(path === "/v1/spaces" ? list : await members()));
+    return fetchSpaces(database, { call }, t.signal);
+  };
+  await fetchWith(1, async () => {
+    await fetchWith(1, () => ({ members: [{ user: "dev:ben", role: "writer" }] }));
+    throw new Error("a restore has removed the space");
+  });
+  const owned = () => database.transact("read", readOwned);
+  assert.deepEqual(await owned(), { home: { changedAt: 1, members: { "dev:ben": "writer" } } });
+  await fetchWith(2, () => Promise.reject(new Error("no answer")));
+  assert.deepEqual(await owned(), {}, "the later change may have removed Ben");
+});
 
 test("a file that is deleted after its recovery does not return, also after a restart", LIMIT, async (t) => {
   const { app, anna, ben, key } = await startShared(t), restore = newServer(app);

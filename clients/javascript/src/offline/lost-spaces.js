@@ -29,7 +29,7 @@ export async function readOwned(step) {
  * @param {Record<string, number>} changed The times of a list of spaces.
  */
 export async function fetchOwned({ database, remote, signal }, changed = {}) {
-  const latest = Object.entries(changed).sort((a, b) => b[1] - a[1]).slice(0, MAX_OWNED);
+  const latest = latestOf(changed);
   const stored = latest.length > 0 ? await database.transact("read", readOwned) : {};
   const results = await Promise.allSettled(latest.map(async ([id, changedAt]) => {
     if (stored[id]?.changedAt === changedAt) return [id, stored[id]];
@@ -39,6 +39,24 @@ export async function fetchOwned({ database, remote, signal }, changed = {}) {
   }));
   signal?.throwIfAborted();
   return Object.fromEntries(results.flatMap((result) => result.status === "fulfilled" ? [result.value] : []));
+}
+
+/**
+ * Stores the result of fetchOwned, and keeps the stored members that are still current. After a removal, the tab and
+ * its feed both fetch them. If a restore fails the second request, the owner needs the first result to readmit anybody.
+ * @param {Step} step
+ * @param {Record<string, Owned>} fetched
+ * @param {Record<string, number>} changed
+ */
+export async function storeOwned(step, fetched, changed = {}) {
+  const stored = await readOwned(step);
+  const current = latestOf(changed).filter(([id, changedAt]) => stored[id]?.changedAt === changedAt);
+  step.records.put("owned", { ...Object.fromEntries(current.map(([id]) => [id, stored[id]])), ...fetched });
+}
+
+/** @param {Record<string, number>} changed */
+function latestOf(changed) {
+  return Object.entries(changed).sort((a, b) => b[1] - a[1]).slice(0, MAX_OWNED);
 }
 
 /** @type {(step: Step, former?: Members) => Promise<Aside[]>} */

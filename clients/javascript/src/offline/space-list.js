@@ -8,7 +8,7 @@ import { UnavailableError } from "../errors.js";
 import { decodeSpace } from "../spaces.js";
 import { hasKey } from "./follower.js";
 import { asideNameOf, fileEntries } from "./lost-files.js";
-import { fetchOwned, spaceEntries } from "./lost-spaces.js";
+import { fetchOwned, spaceEntries, storeOwned } from "./lost-spaces.js";
 import { addAside, ENDED_EPOCH, nameOf, readSpacesAside, updateAside } from "./lost.js";
 import { pauseAfter } from "./tasks.js";
 
@@ -105,7 +105,7 @@ export async function fetchSpaces(database, remote, signal) {
     if (ended.length > 0) await (isRemoval ? dropRemains : keepAttachments)(step, ended);
     if (ended.length > 0) records.put("members", (await readMembers(step)).filter(({ id }) => ids.has(id)));
     records.put("spaces", spaces);
-    records.put("owned", owned);
+    await storeOwned(step, owned, answer.changed_at_ms);
     meta.spaces = { version, announced, epoch };
   });
 }
