@@ -74,7 +74,8 @@
  *   change of the status, until the returned function is called.
  * @property {(options?: Abortable) => Promise<void>} sync Connects and pushes at once. Resolves when the earlier writes
  *   are delivered, the copy is current, and the tables' plugins with rules have arrived. It rejects if one of the writes
- *   is blocked, or as "handler_missing" if such a plugin cannot be downloaded.
+ *   is blocked, or as "handler_missing" if such a plugin cannot be downloaded. While the store is offline or its token is
+ *   refused, it keeps waiting until the signal aborts, and `status().error` says why.
  * @property {(write: PendingWrite | LostEntry) => Promise<void>} discard Drops a lost entry, or a blocked write and the
  *   edits that are based on it. Those of a "diverged" write stay.
  * @property {(entry: LostEntry, options?: {memberName?: string}) => Promise<void>} recover Gives a lost entry back to

@@ -131,7 +131,8 @@ export class Uploader {
   }
 
   /**
-   * Reports whether an upload would undo nothing that has followed an earlier attempt.
+   * Reports whether an upload would undo nothing that has followed an earlier attempt, as far as a node can tell. A
+   * plain delete leaves no trace in a content table, so a new file that was stored and deleted looks like a cut upload.
    * @param {Upload} upload
    * @param {string | undefined} present
    * @param {AbortSignal} signal
