@@ -42,7 +42,7 @@ func TestABackupOverHTTPIsRestoredOverHTTP(t *testing.T) {
 	to := newClient(t, start(t, other))
 	out, err := to.Restore(t.Context(), bytes.NewReader(file.Bytes()), kv.RestoreTables("t"))
 	require.NoError(t, err)
-	require.Equal(t, kv.Restored{Tables: []kv.RestoredTable{{Name: "t", Written: 2}}, Plugins: []string{"t@1"}}, out)
+	require.Equal(t, kv.Restored{Tables: []kv.RestoredTable{{Name: "t", Written: 2, Conflicts: 1}}, Plugins: []string{"t@1"}}, out)
 	e, err := other.Get(t.Context(), "t", "both")
 	require.NoError(t, err)
 	require.Len(t, e.Siblings, 2)

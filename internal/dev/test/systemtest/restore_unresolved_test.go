@@ -3,7 +3,6 @@ package systemtest_test
 import (
 	"bytes"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 

@@ -67,7 +67,7 @@ func TestSampleOfBackupVersionThreeIsRestoredIntoANewCluster(t *testing.T) {
 	require.ErrorIs(t, putPairs(ctx, n, "users", `bob={"email":"a@example.org"}`), kv.ErrDuplicate)
 
 	require.NoError(t, errors.Join(n.DropIndex(ctx, "users", "email"), n.DropIndex(ctx, "users", "address.city")))
-	for table, version := range map[string]string{"tags": "3.5", "users": "1.7"} {
+	for table, version := range map[string]string{"tags": "3.6", "users": "1.8"} {
 		var file bytes.Buffer
 		require.NoError(t, n.Backup(ctx, &file, kvnode.BackupTables(table)))
 		require.Equal(t, "kvnode backup "+version+"\n", must(file.ReadString('\n')))

@@ -138,7 +138,7 @@ func TestWatchPreviousSurvivesRestoreRestartAndBackup(t *testing.T) {
 	require.Equal(t, "old new", fmt.Sprintf("%s %s", changes[0].Previous.Value, changes[1].Previous.Value))
 
 	require.NoError(t, createBank(ctx, n))
-	for table, version := range map[string]string{"p": "2.5", "bank": "1.7"} {
+	for table, version := range map[string]string{"p": "2.6", "bank": "1.8"} {
 		var file bytes.Buffer
 		require.NoError(t, n.Backup(ctx, &file, kvnode.BackupTables(table)))
 		require.Equal(t, "kvnode backup "+version+"\n", must(file.ReadString('\n')))
