@@ -38,7 +38,7 @@ type skippedRun struct {
 	lowest uint64
 	// previous is the ID of the entry before that, if it is known. A sibling of that entry may have the changes already.
 	previous string
-	files  []FileError
+	files    []FileError
 }
 
 func (r *skippedRun) add(number uint64, previous string, bad *FileError) {
