@@ -4,9 +4,10 @@ import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { readOwned } from "../src/offline/lost-spaces.js";
-import { fetchSpaces } from "../src/offline/space-list.js";
 import { Browser, command, directory, Node, openNotes, until } from "./nodes.js";
+
+const { readOwned } = await import(new URL("lost-spaces.js", import.meta.resolve("kvnode/offline")));
+const { fetchSpaces } = await import(new URL("space-list.js", import.meta.resolve("kvnode/offline")));
 
 const LIMIT = { timeout: 240_000 }, USERS = ["--users", "users.yaml"];
 const root = command("user", "add", "root", "--admin", "*", "--token", ...USERS);

@@ -2,6 +2,7 @@ package systemtest_test
 
 import (
 	"bytes"
+	"errors"
 	"strconv"
 	"testing"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/internal/base/wait"
 	"github.com/kvnode/kvnode/internal/dev/test/nodetest"
 	"github.com/kvnode/kvnode/internal/model/archive"
 	"github.com/kvnode/kvnode/internal/model/increment"
@@ -26,10 +28,18 @@ func TestStrongTablesOfABackupAreNotOlderThanItsTime(t *testing.T) {
 
 	var file, changes bytes.Buffer
 	done := make(chan error, 2)
-	go func() { done <- a.Backup(ctx, &file) }()
-	go func() {
-		done <- nodetest.Parts(a).BackupIncrement(ctx, &changes, increment.Request{Operation: increment.Changes})
-	}()
+	save := func(to *bytes.Buffer, write func() error) {
+		done <- wait.Retry(ctx, func() error {
+			to.Reset()
+			return write()
+		}, func(err error) (time.Duration, bool) {
+			return 50 * time.Millisecond, errors.Is(err, kv.ErrNotReady) // on a busy machine, b may seem down too
+		})
+	}
+	go save(&file, func() error { return a.Backup(ctx, &file) })
+	go save(&changes, func() error {
+		return nodetest.Parts(a).BackupIncrement(ctx, &changes, increment.Request{Operation: increment.Changes})
+	})
 	acknowledged := map[string]time.Time{}
 	for i := 0; len(done) < cap(done); i++ {
 		if _, err := a.Put(ctx, "orders", oneKey(strconv.Itoa(i), "")); err == nil { // c may have been the leader
