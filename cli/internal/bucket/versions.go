@@ -69,9 +69,10 @@ func (b *Bucket) expiresVersions(rule lifecycle.Rule) bool {
 	coversPrefix := strings.HasPrefix(b.prefix, rule.Prefix+filter.Prefix+filter.And.Prefix) // it has at most one
 	isByTag := filter.Tag.Key != "" || len(filter.And.Tags) > 0
 	isBySize := filter.ObjectSizeGreaterThan+filter.ObjectSizeLessThan+filter.And.ObjectSizeGreaterThan+filter.And.ObjectSizeLessThan > 0
+	selectsAllFiles := coversPrefix && !isByTag && !isBySize
 	// A file has only one version, so a rule that spares the newest ones spares them all.
 	removesAll := expiry.NoncurrentDays > 0 && expiry.NewerNoncurrentVersions == 0
-	return rule.Status == "Enabled" && removesAll && coversPrefix && !isByTag && !isBySize
+	return rule.Status == "Enabled" && selectsAllFiles && removesAll
 }
 
 // versionCount counts the versions that have been hidden for at least minAge.
