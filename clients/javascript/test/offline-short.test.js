@@ -42,10 +42,12 @@ test("each edit counts once across a reload, a lost answer and a correction", { 
 
   await store.table("stock").put("tea", { n: 999 });
   await assert.rejects(store.sync(), { code: "blocked", message: /correct the value/ });
+  // A form shows the refused value. It is corrected alike whether or not the other edit has arrived by then.
+  const refused = await store.table("stock").get("tea");
   await remote.modify("tea", add(100));
   // On a very busy machine an attempt may have timed out. The write must then be replaced explicitly.
   const [blocked] = store.status().blocked;
   if (blocked.mayHaveCounted) await store.replace(blocked, { n: 9 });
-  else await store.table("stock").put("tea", { n: 9 });
+  else await store.table("stock").save(refused, { n: 9 });
   await assertStock(109);
 });
