@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/base/cputime"
 	"github.com/kvnode/kvnode/internal/base/reword"
 	"github.com/kvnode/kvnode/internal/model/kinds"
 	"github.com/kvnode/kvnode/internal/users/access"
@@ -131,8 +132,10 @@ func (v View) checkPattern(verb Verb, p kv.Pattern) error {
 type meter struct {
 	view  View
 	table string
-	since time.Time
-	spent time.Duration
+	watch cputime.Stopwatch
+	// timed is the time in the store before since, and estimated that of the work for which no clock has run.
+	since            time.Time
+	timed, estimated time.Duration
 }
 
 // startMeter refuses a user who has used up the share of processor time. It measures end users, and others who
@@ -146,7 +149,7 @@ func (v View) startMeter(ctx context.Context, table string) (meter, error) {
 	if err != nil && isPartial && v.gateway.isUnordered(ctx, table) {
 		err = fmt.Errorf("%w. To find a prefix, the table %s has to visit all its keys: create it with --type ordered_set", err, table)
 	}
-	return meter{view: v, table: table, since: time.Now()}, err
+	return meter{view: v, table: table, watch: cputime.Start(), since: time.Now()}, err
 }
 
 func (m *meter) isOn() bool { return m.view.gateway != nil }
@@ -157,7 +160,8 @@ func (m *meter) around(take func(kv.Entry) error) func(kv.Entry) error {
 		return take
 	}
 	return func(e kv.Entry) error {
-		m.spent += time.Since(m.since) + time.Duration(len(e.Value))*timePerByte
+		m.timed += time.Since(m.since)
+		m.estimated += time.Duration(len(e.Value)) * timePerByte
 		defer func() { m.since = time.Now() }()
 		return take(e)
 	}
@@ -165,7 +169,7 @@ func (m *meter) around(take func(kv.Entry) error) func(kv.Entry) error {
 
 func (m *meter) stop(ctx context.Context) {
 	if m.isOn() {
-		m.view.chargeScan(ctx, m.table, m.spent+time.Since(m.since))
+		m.view.chargeScan(ctx, m.table, m.estimated+m.watch.Limit(m.timed+time.Since(m.since)))
 	}
 }
 
@@ -231,9 +235,9 @@ func (v View) chargeWatch(ctx context.Context, table, since string) error {
 	if err != nil || !m.isOn() {
 		return err
 	}
-	if m.spent = timePerWatch; since == kv.SinceStart {
+	if m.estimated = timePerWatch; since == kv.SinceStart {
 		if t, err := v.gateway.store.Table(withoutCallOptions(ctx), table); err == nil && isUnordered(t.Options) {
-			m.spent += time.Duration(t.Keys) * timePerKey
+			m.estimated += time.Duration(t.Keys) * timePerKey
 		}
 	}
 	m.stop(ctx)

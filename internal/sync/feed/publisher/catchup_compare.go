@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/base/cputime"
 	"github.com/kvnode/kvnode/internal/sync/feed"
 	"github.com/kvnode/kvnode/internal/users/access"
 	"github.com/kvnode/kvnode/kv"
@@ -121,9 +122,9 @@ func (c *catchUp) compare(ctx context.Context, table feed.TableReader, cluster *
 	if c.awaitTurn(ctx); c.err != nil {
 		return c.err
 	}
-	began := time.Now()
+	watch := cputime.Start()
 	numKeys := table.Count(c.table.Access.Read)
-	counted := &countedTable{TableReader: table, spent: time.Since(began)}
+	counted := &countedTable{TableReader: table, spent: watch.Elapsed()}
 	if c.device.charge != nil {
 		defer func() { c.device.charge(c.table.Name, counted.spent) }()
 	}
@@ -140,9 +141,9 @@ func (c *catchUp) compare(ctx context.Context, table feed.TableReader, cluster *
 	if c.startChunk(ctx); c.err != nil {
 		return c.err
 	}
-	began = time.Now()
+	watch = cputime.Start()
 	ours, err := table.Sums(ctx, c.table.Access.Read, buckets)
-	counted.spent += time.Since(began)
+	counted.spent += watch.Elapsed()
 	if err != nil {
 		return err
 	}
@@ -203,7 +204,7 @@ func (c *catchUp) askForSums(ctx context.Context, buckets int, cluster *feed.Clu
 
 // keysOfBuckets returns the readable keys of some of the buckets, sorted by bucket and key.
 func (c *catchUp) keysOfBuckets(table *countedTable, due []int, buckets int) (keys []placedKey) {
-	began, isDue := time.Now(), make([]bool, buckets)
+	watch, isDue := cputime.Start(), make([]bool, buckets)
 	for _, bucket := range due {
 		isDue[bucket] = true
 	}
@@ -213,7 +214,7 @@ func (c *catchUp) keysOfBuckets(table *countedTable, due []int, buckets int) (ke
 		}
 	}
 	slices.SortFunc(keys, func(a, b placedKey) int { return cmp.Or(a.bucket-b.bucket, strings.Compare(a.key, b.key)) })
-	table.spent += time.Since(began)
+	table.spent += watch.Elapsed()
 	return keys
 }
 

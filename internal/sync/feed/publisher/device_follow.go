@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/base/cputime"
 	"github.com/kvnode/kvnode/internal/model/kinds"
 	"github.com/kvnode/kvnode/internal/sync/feed"
 	"github.com/kvnode/kvnode/internal/users/access"
@@ -49,9 +50,10 @@ func (c *catchUp) sendAdded(ctx context.Context) error {
 	c.turn = c.publisher.comparisonTurn // in a table without order, this visits all keys
 	c.awaitTurn(ctx)
 	table := &countedTable{TableReader: reader}
-	searchStart := time.Now()
+	watch, searchStart := cputime.Start(), time.Now()
+	var searched time.Duration
 	for key := range table.Keys(added) {
-		table.spent += time.Since(searchStart)
+		searched += time.Since(searchStart)
 		c.addIfNew(ctx, table, key)
 		searchStart = time.Now()
 		if c.err != nil {
@@ -60,7 +62,7 @@ func (c *catchUp) sendAdded(ctx context.Context) error {
 	}
 	c.endTurn() // charging may block
 	if c.device.charge != nil {
-		c.device.charge(c.table.Name, table.spent+time.Since(searchStart))
+		c.device.charge(c.table.Name, table.spent+watch.Limit(searched+time.Since(searchStart)))
 	}
 	return c.err
 }
