@@ -348,6 +348,7 @@ func refusedPush(err error) push.Answer {
 		{errWrongPushedBase, "bad_context"},
 		{errTargetExists, "conflict"},
 		{errErasedBase, push.BlockedErased},
+		{caller.ErrForbidden, kv.BlockedForbidden},
 		{kv.ErrUnsupported, "unsupported"},
 		{kv.ErrInvalidValue, kv.BlockedInvalidValue},
 		{kv.ErrBadKey, "bad_key"},

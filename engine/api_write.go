@@ -147,7 +147,7 @@ func (e *Engine) writeTo(ctx context.Context, t *table, ws []replica.Write, op o
 		}
 		switch r := op.request(ctx, t); {
 		case op.Lease != 0: // the write of an update has been checked
-		case r.isChecked():
+		case r.isChecked(), r.isOfHolder(ws):
 			return e.updateChecked(ctx, t, ws, op)
 		default:
 			e.showToShadow(ctx, r, ws)

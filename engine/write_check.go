@@ -337,14 +337,19 @@ func valueOrNil(value []byte, isAbsent bool) []byte {
 
 // checkUpdate checks the write with which an update replaces an entry.
 func (e *Engine) checkUpdate(ctx context.Context, r writeRequest, there *kv.Entry, w *replica.Write) error {
-	if !r.table.hasAnyCheck() {
+	ws := []replica.Write{*w}
+	if !r.table.hasAnyCheck() && !r.isOfHolder(ws) {
 		return nil
+	}
+	changes := e.shared.changesOfReplacement(r.table, there, w)
+	if err := cmp.Or(r.checkModeForHolder(ws), r.checkHeld(w.Key, there, changes)); err != nil {
+		return err
 	}
 	check, err := e.checkOf(ctx, &r)
 	if err != nil {
 		return err
 	}
-	return check.run(ctx, e.shared.changesOfReplacement(r.table, there, w))
+	return check.run(ctx, changes)
 }
 
 // errRepeated interrupts an update whose write an earlier attempt has applied.

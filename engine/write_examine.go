@@ -20,8 +20,9 @@ import (
 
 // Examined writes.
 //
-// Some writes are stored only as an edit of what their key shows: all writes to a table with a check, a late one whose own
-// value breaks the schema, and one that follows a rebase (write_rebase.go). They take these steps:
+// Some writes are stored only as an edit of what their key shows: all writes to a table with a check, those of a record's
+// holder (write_held.go), a late one whose own value breaks the schema, and one that follows a rebase (write_rebase.go). They
+// take these steps:
 //
 //  1. The write waits for the other such writes of its key at this node.
 //  2. An attempt that changes nothing finds out whether it is a repetition, or has to wait for what its client has read.
@@ -41,11 +42,14 @@ var (
 
 // needsExamination reports whether writes may be stored only as edits of what their keys show.
 func (r *writeRequest) needsExamination(ws []replica.Write) bool {
-	return r.isChecked() || r.violation != nil || r.table.followsRebase(&ws[0]) || r.table.followsLostDelete(&ws[0])
+	return r.isChecked() || r.isOfHolder(ws) || r.violation != nil || r.table.followsRebase(&ws[0]) || r.table.followsLostDelete(&ws[0])
 }
 
 // attemptExamined is attempt for such writes. It leaves their values as the client has sent them.
 func (e *Engine) attemptExamined(ctx context.Context, r writeRequest, ws []replica.Write, guard writeGuard) ([]replica.Written, error) {
+	if err := r.checkModeForHolder(ws); err != nil {
+		return nil, err
+	}
 	endTurns, err := r.table.takeTurns(ctx, ws)
 	if err != nil {
 		return nil, err
@@ -161,7 +165,11 @@ func (e *Engine) examineAndCheck(ctx context.Context, r *writeRequest, ws []repl
 		if all[i], err = e.examine(ctx, r, ws[i]); err != nil {
 			return nil, err
 		}
-		if err := check.run(ctx, all[i].changes()); err != nil {
+		changes := all[i].changes()
+		if err := r.checkHeld(ws[i].Key, &all[i].shown, changes); err != nil {
+			return nil, err
+		}
+		if err := check.run(ctx, changes); err != nil {
 			return nil, err
 		}
 	}

@@ -18,8 +18,19 @@ type Identity struct {
 	Grants  []Grant   `json:"grants"`
 	// Truncated lists the issuer's grants that give only some of their prefixes, because a claim has too many values.
 	Truncated []string `json:"truncated,omitempty"`
+	// Held lists the prefixes under which an end user can hold records.
+	Held []HeldPrefix `json:"held,omitempty"`
 	// Spaces describes the issuer of an end user, or all issuers for an administrator, if they have spaces.
 	Spaces []SpaceTables `json:"spaces,omitempty"`
+}
+
+// HeldPrefix is a prefix under which a user may write the records that name her as a holder.
+type HeldPrefix struct {
+	Table  string `json:"table"`
+	Prefix string `json:"prefix"`
+	// NumRecords counts those that her devices copy. HasExcess says that she holds more than the 1,000 that they do.
+	NumRecords int  `json:"records"`
+	HasExcess  bool `json:"excess,omitempty"`
 }
 
 // SpaceTables names the tables of an issuer's spaces. Only an administrator is told the Table of their members.

@@ -59,6 +59,7 @@ type Node struct {
 	verdicts    *handlers.RecentVerdicts
 	owned       ownedTables
 	stopSpaces  func()
+	stopHolders func()
 	monitor     *health.Monitor
 	dir         *datadir.Dir
 	clock       *steady.Clock
@@ -160,6 +161,7 @@ func (n *Node) Start(ctx context.Context) error {
 	n.setCurrent(first)
 	n.warnOfExposure(first)
 	n.stopSpaces = n.startSpaces()
+	n.stopHolders = n.startHolders()
 	n.http.Serve()
 	n.serveRedis()
 	go n.supervise(first)
@@ -267,6 +269,7 @@ func (n *Node) supervise(i *incarnation) {
 	defer n.reports.Sync()
 	defer n.memory.Track(memlimit.Caches, n.reports.Bytes)()
 	defer n.stopSpaces()
+	defer n.stopHolders()
 	defer n.owned.close()
 	defer n.redis.close()
 	defer func() { n.err = errors.Join(n.err, n.http.Close()) }() // still open if a restart has failed
@@ -364,6 +367,7 @@ func (n *Node) stop(i *incarnation, isLast, resign bool) (*engine.CarriedState, 
 	if isLast {
 		err = n.http.Close() // while the requests in progress can still get the incarnation
 		n.stopSpaces()
+		n.stopHolders()
 	}
 	n.mu.Lock()
 	n.pastTraffic = i.addTraffic(n.pastTraffic)

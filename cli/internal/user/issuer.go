@@ -56,6 +56,8 @@ func (sh *commands) addIssuerCommand() *cli.Command {
 			"In a list, 'fva.1' names the second element, and 'amr.method' that member of each object.\n\n" +
 			"With --spaces, users can share the prefix space/ID/ of the --shared and --authored tables; see 'kvnode space'. Create the " +
 			"table for the members with 'kvnode table create TABLE --consistency strong'.\n\n" +
+			"With --held 'orders:co/{org}/', the document co/ORG/ID/ is a record. A user whom its member \"holders\" names with true may " +
+			"write that prefix, also in the --held-with tables. With a time instead, her devices can deliver their edits until then.\n\n" +
 			"A new issuer refuses tokens with the claim cnf, because nodes check no proof of possession. Its entry says so in a comment.",
 		Flags: []cli.Flag{
 			usersFileFlag(),
@@ -72,6 +74,8 @@ func (sh *commands) addIssuerCommand() *cli.Command {
 			&cli.StringFlag{Name: "spaces", Usage: "let users create spaces, and keep their members in this strong `TABLE`"},
 			&cli.StringSliceFlag{Name: "shared", Usage: "a `TABLE` in which the writers of a space write all its keys"},
 			&cli.StringSliceFlag{Name: "authored", Usage: "a `TABLE` in which all members of a space write only their own keys, such as comments or attachments"},
+			&cli.StringSliceFlag{Name: "held", Usage: "let users write the records under this `TABLE:PREFIX` that name them as holders"},
+			&cli.StringSliceFlag{Name: "held-with", Usage: "a `TABLE` in which holders also write the prefixes of their records, such as attachments"},
 			&cli.StringSliceFlag{Name: "new-accounts", Usage: "give new accounts a fixed share of the room, or another age, with `SETTINGS` such as percent=25,age=7d"},
 			&cli.StringSliceFlag{Name: "table-limits", Usage: "bound what users write to one table, with `TABLE:SETTINGS` such as presence:value_bytes=16KiB,stored_bytes=1MiB,ttl=90s"},
 			&cli.BoolFlag{Name: "replace", Usage: "replace an issuer of this name, and keep its limits, its requirements and whether it refuses bound tokens"},
@@ -136,12 +140,13 @@ func issuerOf(c *cli.Context, dir string) (*access.Issuer, error) {
 		Keys: relativeTo(dir, c.String("keys")), Secret: relativeTo(dir, c.String("secret-file")),
 		AudienceClaim: c.String("audience-claim"), RefuseBoundTokens: c.Bool("refuse-bound-tokens"),
 		Spaces: c.String("spaces"), Shared: c.StringSlice("shared"), Authored: c.StringSlice("authored"),
+		Held: c.StringSlice("held"), HeldWith: c.StringSlice("held-with"),
 	}
 	i.Require = without(shell.RepeatedValues(c, "require"), noRequirements)
 	switch {
 	case slices.ContainsFunc(i.Audiences, looksLikeList):
 		return nil, shell.Usagef("repeat --audience for each audience; if a single one has a comma, write it into the users file")
-	case len(i.Read)+len(i.Write)+len(i.Shared)+len(i.Authored) == 0 && i.Spaces == "":
+	case len(i.Read)+len(i.Write)+len(i.Shared)+len(i.Authored)+len(i.Held)+len(i.HeldWith) == 0 && i.Spaces == "":
 		return nil, shell.Usagef("specify what users get, as in --write 'notes:user/{sub}/'")
 	case c.Bool("dev") && i.Keys+i.Secret != "":
 		return nil, shell.Usagef("--dev creates its own keys: leave out --keys and --secret-file")
@@ -208,6 +213,8 @@ func droppedRights(old, replacement *access.Issuer) (warnings []string) {
 	compare("write", old.Write, replacement.Write)
 	compare("shared", old.Shared, replacement.Shared)
 	compare("authored", old.Authored, replacement.Authored)
+	compare("held", old.Held, replacement.Held)
+	compare("held-with", old.HeldWith, replacement.HeldWith)
 	return warnings
 }
 
@@ -237,6 +244,7 @@ func putIssuer(c *cli.Context, f *access.File, i *access.Issuer) error {
 	default:
 		old.Issuer, old.Audiences, old.Keys, old.Secret, old.Read, old.Write = i.Issuer, i.Audiences, i.Keys, i.Secret, i.Read, i.Write
 		old.Spaces, old.Shared, old.Authored = i.Spaces, i.Shared, i.Authored
+		old.Held, old.HeldWith = i.Held, i.HeldWith
 		old.AudienceClaim = i.AudienceClaim
 		old.RefuseBoundTokens = i.RefuseBoundTokens
 		old.Require = i.Require
@@ -285,6 +293,8 @@ type issuerJSON struct {
 	Spaces   string   `json:"spaces,omitempty"`
 	Shared   []string `json:"shared,omitempty"`
 	Authored []string `json:"authored,omitempty"`
+	Held     []string `json:"held,omitempty"`
+	HeldWith []string `json:"held_with,omitempty"`
 
 	AudienceClaim     string `json:"audience_claim,omitempty"`
 	RefuseBoundTokens bool   `json:"refuse_bound_tokens,omitempty"`
@@ -306,6 +316,7 @@ func (sh *commands) listIssuers(c *cli.Context) error {
 		issuers[n] = issuerJSON{
 			Name: i.Name, Issuer: i.Issuer, Audience: i.Audiences[0], Require: i.Require, Keys: i.Keys, Secret: i.Secret, Read: i.Read, Write: i.Write,
 			AudienceClaim: i.AudienceClaim, RefuseBoundTokens: i.RefusesBoundTokens(), Spaces: i.Spaces, Shared: i.Shared, Authored: i.Authored,
+			Held: i.Held, HeldWith: i.HeldWith,
 		}
 		if len(i.Audiences) > 1 {
 			issuers[n].Audiences = i.Audiences
@@ -313,10 +324,10 @@ func (sh *commands) listIssuers(c *cli.Context) error {
 	}
 	list := func(grants []string) string { return shell.OrDash(shell.Printable(strings.Join(grants, ","))) }
 	return sh.Show(c, issuers, func(w *shell.TableWriter) {
-		w.Row("NAME", "ISSUER", "AUDIENCE", "KEYS", "READ", "WRITE", "SPACES", "REQUIRE")
+		w.Row("NAME", "ISSUER", "AUDIENCE", "KEYS", "READ", "WRITE", "SPACES", "REQUIRE", "HELD")
 		for _, i := range f.Issuers {
 			w.Row(i.Name, shell.Printable(i.Issuer), list(i.Audiences), shell.Printable(cmp.Or(i.Keys, i.Secret, "discovery")), list(i.Read), list(i.Write),
-				list(slices.Concat(i.Shared, i.Authored)), list(i.Require))
+				list(slices.Concat(i.Shared, i.Authored)), list(i.Require), list(i.Held))
 		}
 	})
 }

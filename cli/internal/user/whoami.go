@@ -3,6 +3,7 @@ package user
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -38,6 +39,13 @@ func writeIdentity(w *shell.TableWriter, id rest.Identity) {
 	}
 	for _, grant := range id.Grants {
 		w.Row(grant.Role, shell.Printable(grant.String()))
+	}
+	for _, held := range id.Held {
+		note := fmt.Sprintf(" (records: %d)", held.NumRecords)
+		if held.HasExcess {
+			note = fmt.Sprintf(" (records: more than %d, and a device copies only the first %[1]d)", held.NumRecords)
+		}
+		w.Row("held", shell.Printable(held.Table+":"+held.Prefix)+note)
 	}
 	for _, s := range id.Spaces {
 		w.Row("spaces", "of "+s.Issuer+" in "+shell.JoinList(slices.Concat(s.Shared, s.Authored)))

@@ -69,8 +69,8 @@ export class Client {
    * @returns {Promise<Identity>}
    */
   async whoami({ signal } = {}) {
-    const { name, end_user: endUser = false, expires, grants } = await this.#send("GET", "/v1/whoami", { signal });
-    return { name, endUser, expires: expires ? new Date(expires) : undefined, grants: grants ?? [] };
+    const { name, end_user: endUser = false, expires, grants, held = [] } = await this.#send("GET", "/v1/whoami", { signal });
+    return { name, endUser, expires: expires ? new Date(expires) : undefined, grants: grants ?? [], held };
   }
 
   /**

@@ -70,8 +70,11 @@ func User(ctx context.Context) string {
 	return ""
 }
 
-// ErrQuotaExceeded is access.ErrQuotaExceeded, for packages that know nothing of users.
-var ErrQuotaExceeded = errors.New("quota exceeded")
+// These are the errors of package access with the same names, for packages that know nothing of users.
+var (
+	ErrForbidden     = errors.New("not allowed")
+	ErrQuotaExceeded = errors.New("quota exceeded")
+)
 
 // EndUser has the limits on a stranger's writes that only the engine can apply.
 type EndUser interface {
@@ -89,10 +92,18 @@ type EndUser interface {
 
 // Member is an EndUser who can be described to a plugin's check.
 type Member interface {
-	// RoleIn returns the user's role in the space of a key, or "".
+	// RoleIn returns the user's role in the space or the record of a key, or "".
 	RoleIn(table, key string) string
 	// Claims returns those of the user's token, as a JSON object.
 	Claims() []byte
+}
+
+// Holder is an EndUser who may write some records only because they name her; see package holders.
+type Holder interface {
+	// WritesAsHolder reports whether a key is such a record. CheckHeldEdit must then accept each change of it.
+	WritesAsHolder(table, key string) bool
+	// CheckHeldEdit refuses a change with ErrForbidden. An absent value is nil.
+	CheckHeldEdit(key string, before, after []byte, changesExpiry bool) error
 }
 
 // ValueAdmitter is an EndUser whose one write has a value that the engine computes, as for an undo.

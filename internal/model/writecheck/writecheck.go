@@ -14,7 +14,7 @@ func IsExportedBy(module []byte) bool { return wasmsection.FindExport(module, "c
 
 // User is who makes a write.
 type User struct {
-	// Name is empty in a cluster without users. Role is the user's role in the key's space, or empty.
+	// Name is empty in a cluster without users. Role is the user's role in the key's space or record, or empty.
 	Name, Role string
 	// Claims is a JSON object with the claims of an end user's token, or empty.
 	Claims    []byte

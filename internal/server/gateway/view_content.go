@@ -16,8 +16,11 @@ func (g *Gateway) IsContentTable(table string) bool {
 
 // PutFrom implements [Store].
 func (v View) PutFrom(ctx context.Context, table, key string, value io.Reader, o kv.WriteOptions) (kv.Written, error) {
-	if err := v.checkKeys(ctx, Put, table, key); err != nil {
+	if err := v.checkPut(ctx, table, []kv.KV{{Key: key}}); err != nil {
 		return kv.Written{}, err
+	}
+	if written, exists, err := v.putAgainAsFormerHolder(ctx, table, key, value); exists || err != nil {
+		return written, err
 	}
 	if v.user.IsEndUser() {
 		return v.sparingFiles(ctx, table, []string{key}, o, func(o kv.WriteOptions) (kv.Written, error) {

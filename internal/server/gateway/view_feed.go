@@ -59,6 +59,9 @@ func (v View) Feed(ctx context.Context, req feed.Request, sink publisher.Sink) e
 		if err := v.followSpaces(ctx, &client, &req); err != nil {
 			return err
 		}
+		if err := v.followRecords(&client); err != nil {
+			return err
+		}
 	}
 	return v.gateway.feeds.Serve(ctx, client, req, sink)
 }

@@ -21,8 +21,8 @@ import (
 // rights on prefixes count only for plain eventual tables.
 func (v View) Keys(role access.Role, table string, o kv.TableOptions) access.Keys {
 	keys := v.user.Keys(role, table)
-	if role == access.Read && v.lacksOnlySpaces(keys, table) {
-		keys.Prefixes = []string{spaces.EmptyPrefix}
+	if role == access.Read && keys.IsEmpty() {
+		keys.Prefixes = v.emptyPrefixes(table)
 	}
 	if keys.All || kinds.IsPlain(o) {
 		return keys
@@ -30,9 +30,21 @@ func (v View) Keys(role access.Role, table string, o kv.TableOptions) access.Key
 	return access.Keys{}
 }
 
-// lacksOnlySpaces reports whether the user has no keys in a table, but would have some as the member of a space.
-func (v View) lacksOnlySpaces(keys access.Keys, table string) bool {
-	return keys.IsEmpty() && v.ownSpaces().Covers(table)
+// emptyPrefixes returns a prefix without keys, if the user could have keys in a table as a member of a space or as the
+// holder of a record. Otherwise it returns none.
+func (v View) emptyPrefixes(table string) []string {
+	if v.ownSpaces().Covers(table) {
+		return []string{spaces.EmptyPrefix}
+	}
+	if held := v.user.HeldPrefixes(table); len(held) > 0 {
+		return []string{held[0].Prefix + noRecord}
+	}
+	return nil
+}
+
+// hasPrefixes reports whether the user has prefixes in a table, or could get some without a new token.
+func (v View) hasPrefixes(keys access.Keys, table string) bool {
+	return len(keys.Prefixes) > 0 || !keys.All && len(v.emptyPrefixes(table)) > 0
 }
 
 // checkKeys authorizes a verb that takes prefixes, on the keys that it names. With no keys, any prefix will do.
@@ -67,7 +79,7 @@ func (v View) checkPut(ctx context.Context, table string, kvs []kv.KV) error {
 	for i := range kvs {
 		keys[i] = kvs[i].Key
 	}
-	return v.checkPart(ctx, Put, table, Put.admit(access.OnKeys(access.Write, table, keys...)))
+	return v.checkPart(ctx, Put, table, v.RightToPut(table, keys...))
 }
 
 // checkQuery authorizes a verb that reads the keys of a query. It must not reach beyond one of the user's prefixes.
@@ -82,10 +94,10 @@ func (v View) checkQuery(ctx context.Context, verb Verb, table string, q kv.Quer
 	return v.checkPart(ctx, verb, table, right)
 }
 
-// RightForQuery returns the right to read or watch the keys of a query. A lookup in an index or by a content hash
-// can find any key, so it needs the whole table, and is closed to end users.
+// RightForQuery returns the right to read or watch the keys of a query. A lookup by a content hash can find any key, so it
+// needs the whole table, and is closed to end users. One in an index skips the rows of other prefixes, at the user's expense.
 func (v Verb) RightForQuery(table string, q kv.Query) access.Right {
-	if !q.Index.IsZero() || q.Content != "" {
+	if q.Content != "" {
 		return access.On(access.Read, table)
 	}
 	return v.admit(access.OnPrefix(access.Read, table, prefixOf(q)))
@@ -138,7 +150,7 @@ func (v View) ScanReadable(ctx context.Context, table string, q kv.Query) iter.S
 
 func (v View) prefixesToScan(table string) []string {
 	keys := v.user.Keys(access.Read, table)
-	if len(keys.Prefixes) > 0 || v.lacksOnlySpaces(keys, table) {
+	if v.hasPrefixes(keys, table) {
 		return keys.Prefixes
 	}
 	return []string{""} // Scan checks the right on the table
@@ -169,6 +181,5 @@ func (v View) describe(t kv.TableInfo) kv.TableInfo {
 // mayDescribe reports whether the user may read any key of a table.
 func (v View) mayDescribe(t kv.TableInfo) bool {
 	keys := v.user.Keys(access.Read, t.Name)
-	hasPrefixes := !keys.IsEmpty() || v.lacksOnlySpaces(keys, t.Name)
-	return keys.All || hasPrefixes && hasPrefixRights(t.Options)
+	return keys.All || v.hasPrefixes(keys, t.Name) && hasPrefixRights(t.Options)
 }

@@ -60,7 +60,7 @@ func (v View) push(ctx context.Context, writes []push.Write) ([]push.Answer, err
 	}
 	for i := range answers {
 		if answers[i] == (push.Answer{}) {
-			answers[i], results = plan.postponeIfShort(&writes[i], results[0]), results[1:]
+			answers[i], results = plan.postponeIfShort(&writes[i], v.withoutValue(&writes[i], results[0])), results[1:]
 		}
 	}
 	return answers, nil
@@ -104,7 +104,7 @@ func (v View) refusalOf(ctx context.Context, authorize func(access.Right) error,
 	for _, source := range checks.Sources { // the answer tells whether they were erased
 		keys = append(keys, source.Key)
 	}
-	switch err := authorize(Put.RightForKeys(w.Table, keys...)); {
+	switch err := authorize(Put.RightForKeys(w.Table, keys...).WithFormerHolders()); {
 	case errors.Is(err, kv.ErrNotReady):
 		return push.Answer{Outcome: push.Later, Message: err.Error()}
 	case err != nil:

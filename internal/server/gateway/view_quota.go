@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/internal/base/caller"
+	"github.com/kvnode/kvnode/internal/base/cputime"
 	"github.com/kvnode/kvnode/internal/model/push"
 	"github.com/kvnode/kvnode/internal/model/valueio"
 	"github.com/kvnode/kvnode/internal/users/access"
@@ -91,6 +92,8 @@ type plannedWrite struct {
 	prefix    userlimit.Prefix
 	before    keySize
 	isContent bool
+	// isHeld says that the prefix is a held one, which has limits of its own.
+	isHeld bool
 	// maxValue is the limit on the value, before that of the table.
 	maxValue access.Size
 	// space takes the place of the prefix's limit for a key in a space. ofReader is the same write under a reader's share of that.
@@ -138,10 +141,26 @@ func (p *writePlan) limitsOf(w *plannedWrite) (value, stored access.Size, kind s
 	if w.isContent {
 		stored, kind = p.user.Limits.ContentStoredBytes, "content_"
 	}
-	if w.space != nil {
+	switch {
+	case w.space != nil:
 		stored = w.space.limit
+	case w.isHeld && w.isContent:
+		stored = p.user.Limits.ContentHeldBytes
+	case w.isHeld:
+		stored = p.user.Limits.HeldBytes
 	}
 	return p.view.valueLimitIn(w.table, w.maxValue), stored, kind
+}
+
+// setting returns the end of the name of the limit on a write's prefix.
+func (w *plannedWrite) setting() string {
+	switch {
+	case w.space != nil:
+		return "space_bytes"
+	case w.isHeld:
+		return "held_bytes"
+	}
+	return "stored_bytes"
 }
 
 // add admits a write, or refuses it with kv.ErrValueTooLarge or access.ErrQuotaExceeded.
@@ -252,8 +271,8 @@ func quotaError(w *plannedWrite, needed int64, limit access.Size, kind string) e
 		return fmt.Errorf("%w: with this write, %s would take more than %s (%sspace_bytes): delete some keys, or make them smaller",
 			access.ErrQuotaExceeded, w.space.subject, limit, kind)
 	}
-	return fmt.Errorf("%w: with this write, %s would take about %dKiB, and the limit is %s (%sstored_bytes): delete some, or make them smaller",
-		access.ErrQuotaExceeded, describePrefix(w.prefix), (needed+1023)>>10, limit, kind)
+	return fmt.Errorf("%w: with this write, %s would take about %dKiB, and the limit is %s (%s): delete some, or make them smaller",
+		access.ErrQuotaExceeded, describePrefix(w.prefix), (needed+1023)>>10, limit, kind+w.setting())
 }
 
 func describePrefix(p userlimit.Prefix) string {
@@ -265,8 +284,8 @@ func describePrefix(p userlimit.Prefix) string {
 
 // measure adds up the keys of a prefix, at the user's expense.
 func (p *writePlan) measure(ctx context.Context, prefix userlimit.Prefix) error {
-	ctx, began := withLocalReads(ctx), time.Now()
-	defer func() { p.view.chargeScan(ctx, prefix.Table, time.Since(began)) }()
+	ctx, watch := withLocalReads(ctx), cputime.Start()
+	defer func() { p.view.chargeScan(ctx, prefix.Table, watch.Elapsed()) }()
 	var bytes int64
 	for e, err := range p.view.gateway.store.Scan(ctx, prefix.Table, kv.Query{Deleted: true, Prefix: prefix.Prefix, AnyOrder: true}) {
 		if err != nil {

@@ -125,12 +125,12 @@ func retainedError(w *plannedWrite, limit access.Size, kind string) error {
 	if w.isContent {
 		advice = "try again later, when they have been removed, which usually takes up to half an hour"
 	}
-	subject, setting := describePrefix(w.prefix), "stored_bytes"
+	subject := describePrefix(w.prefix)
 	if w.space != nil {
-		subject, setting = w.space.subject, "space_bytes"
+		subject = w.space.subject
 	}
 	return fmt.Errorf("%w: the earlier values that are still kept for %s have reached the limit of %s (%s): %s",
-		access.ErrQuotaExceeded, subject, limit, kind+setting, advice)
+		access.ErrQuotaExceeded, subject, limit, kind+w.setting(), advice)
 }
 
 // chargeFailedUpload charges the chunks of a value that has not been written.

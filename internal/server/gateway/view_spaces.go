@@ -245,6 +245,11 @@ func (p *writePlan) assignQuota(w *plannedWrite) {
 			return
 		}
 	}
+	if prefix, isHeld := p.view.user.HeldPrefixOf(w.table, w.key); isHeld {
+		w.prefix.Prefix = prefix
+		w.isHeld = true
+		return
+	}
 	granted := p.view.user.Keys(access.Write, w.table).Prefixes
 	if i := slices.IndexFunc(granted, func(prefix string) bool { return strings.HasPrefix(w.key, prefix) }); i >= 0 {
 		w.prefix.Prefix = granted[i]
@@ -330,10 +335,13 @@ func (p *writePlan) reserveForReader(w *plannedWrite, size, growth int64) error 
 // ownSpaces returns the spaces of an end user's issuer, or nil.
 func (v View) ownSpaces() *spaces.Service { return v.user.Spaces().Service }
 
-// confirmIfEmpty fails if a table may look empty only because the node has not learned of the user's spaces.
+// confirmIfEmpty fails if a table may look empty only because the node has not learned of the user's spaces or records.
 func (v View) confirmIfEmpty(ctx context.Context, table string) error {
 	if s := v.ownSpaces(); s.Covers(table) && v.user.Keys(access.Read, table).IsEmpty() {
 		return s.ConfirmUser(ctx, v.user.Name())
+	}
+	if len(v.user.HeldPrefixes(table)) > 0 {
+		return v.user.HoldersReady()
 	}
 	return nil
 }

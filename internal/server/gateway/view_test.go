@@ -123,7 +123,7 @@ func requirements() []requirement {
 
 func TestEveryMethodOfTheViewHasARequirement(t *testing.T) {
 	t.Parallel()
-	listed := []string{"WithCallOptions", "FailSession", "Keys"} // these need no right
+	listed := []string{"WithCallOptions", "FailSession", "Keys", "RightToPut"} // these need no right
 	listed = append(listed, "CountRequest", "Refuse", "Begin", "MaxBodyBytes")
 	for _, r := range requirements() {
 		listed = append(listed, r.methods...)

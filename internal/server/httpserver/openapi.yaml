@@ -2131,6 +2131,17 @@ paths:
                   end_user: {type: boolean, description: The client has sent the token of an identity provider}
                   expires: {type: string, format: date-time, description: When that token expires}
                   truncated: {type: array, items: {type: string}, description: The issuer's grants for which only the token's first 64 values count}
+                  held:
+                    type: array
+                    description: The prefixes under which an end user may write the records that name her as a holder
+                    items:
+                      type: object
+                      required: [table, prefix, records]
+                      properties:
+                        table: {type: string}
+                        prefix: {type: string}
+                        records: {type: integer, description: How many of them her devices copy}
+                        excess: {type: boolean, description: "She holds more than the 1,000 that they copy"}
                   spaces:
                     type: array
                     description: The issuers whose spaces the user can use or administer. The prefixes of spaces are not among the grants

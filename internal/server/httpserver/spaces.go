@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"slices"
 	"strings"
 
 	"github.com/kvnode/kvnode/internal/model/httpwire"
@@ -187,7 +186,7 @@ func (s *Server) checkRight(w *responseWriter, r *http.Request, rt *route, right
 	if !w.user.IsEndUser() {
 		return right, w.user.Check(right)
 	}
-	if !w.user.MayNeedSpaces(right) {
+	if !w.user.MayNeedMembers(right) {
 		err := w.user.Authorize(r.Context(), right)
 		if errors.Is(err, access.ErrForbidden) && spaces.PrefixOf(keyOf(r)) != "" { // a device would block its attachment
 			err = cmp.Or(s.config.Users.Spaces().ConfirmSettings(), err)
@@ -195,9 +194,9 @@ func (s *Server) checkRight(w *responseWriter, r *http.Request, rt *route, right
 		return right, err
 	}
 	if key := keyOf(r); key != "" && rt.selects == nil {
-		right = rt.verb.RightForKeys(r.PathValue("table"), key) // a removal must also end the transfer of an attachment
+		right = s.rightForKey(w, r, rt, key) // a removal must also end the transfer of an attachment
 	}
-	if s.replica != nil && w.user.MayNeedSpaces(right) {
+	if s.replica != nil && w.user.MayNeedMembers(right) {
 		rt.handle = s.replica.forSpaces(r, *rt)
 		return anyLogin(), nil
 	}
@@ -215,7 +214,14 @@ func (s *Server) checkRight(w *responseWriter, r *http.Request, rt *route, right
 	return right, err
 }
 
-// forSpaces returns the handler of a request that may need the members of spaces, which a replica does not know.
+func (s *Server) rightForKey(w *responseWriter, r *http.Request, rt *route, key string) access.Right {
+	if rt.verb == gateway.Put {
+		return s.gateway.As(w.user).RightToPut(r.PathValue("table"), key)
+	}
+	return rt.verb.RightForKeys(r.PathValue("table"), key)
+}
+
+// forSpaces returns the handler of a request that may need the members of spaces or the holders of records, which a replica does not know.
 func (s *replicaServer) forSpaces(r *http.Request, rt route) handler {
 	forward := s.forwarding(rt.verb, rt)
 	isWrite := rt.verb == gateway.Put || rt.verb == gateway.Delete
@@ -231,7 +237,7 @@ func (s *replicaServer) forSpaces(r *http.Request, rt route) handler {
 	return ifBatchInSpaces(forward, rt.handle)
 }
 
-// ifBatchInSpaces chooses a handler by whether a key in the body may belong to a space.
+// ifBatchInSpaces chooses a handler by whether a key in the body may belong to a space, or to a record.
 func ifBatchInSpaces(then, otherwise handler) handler {
 	return func(w *responseWriter, r *http.Request) error {
 		body, err := readBody(w, r, httpwire.MaxBatchBytes, rest.ErrRequestTooLarge)
@@ -241,7 +247,7 @@ func ifBatchInSpaces(then, otherwise handler) handler {
 		r = r.Clone(r.Context())
 		r.Body = io.NopCloser(bytes.NewReader(body))
 		keys, isUnderstood := keysOfBody(body)
-		if !isUnderstood || slices.ContainsFunc(keys, func(key string) bool { return spaces.PrefixOf(key) != "" }) {
+		if !isUnderstood || len(keys) > 0 && w.user.MayNeedMembers(gateway.Put.RightForKeys(r.PathValue("table"), keys...)) {
 			return then(w, r)
 		}
 		return otherwise(w, r)

@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"github.com/kvnode/kvnode/internal/users/access"
+	"github.com/kvnode/kvnode/internal/users/holders"
 	"github.com/kvnode/kvnode/rest"
 )
 
@@ -45,6 +46,12 @@ func IdentityOf(user access.Session) rest.Identity {
 	id := rest.Identity{Name: user.Name(), IsEndUser: user.IsEndUser(), Expires: user.Expires(), Grants: []rest.Grant{}, Truncated: user.TruncatedGrants()}
 	for _, grant := range user.Grants() {
 		id.Grants = append(id.Grants, rest.Grant{Role: grant.Role.String(), Table: grant.Table, Prefix: grant.Prefix})
+	}
+	for _, table := range user.HeldTables() {
+		for _, held := range user.HeldPrefixes(table) {
+			records, isTruncated := held.Records.List(user.Name(), holders.Holder, held.Prefix)
+			id.Held = append(id.Held, rest.HeldPrefix{Table: table, Prefix: held.Prefix, NumRecords: len(records), HasExcess: isTruncated})
+		}
 	}
 	for _, s := range user.AllSpaces() {
 		tables := rest.SpaceTables{Issuer: s.Issuer, Shared: append([]string{}, s.Shared...), Authored: append([]string{}, s.Authored...)}

@@ -1,6 +1,6 @@
 package access
 
-// An end user is someone with a token of an Issuer. Apart from those in spaces (spaces.go), the rights
+// An end user is someone with a token of an Issuer. Apart from those in spaces (spaces.go) and records (held.go), the rights
 // come from the token of each request. Verifying a signature takes longer than most requests, so verified
 // tokens are cached. Their rights are derived again whenever the users file or the issuer's keys change.
 
@@ -57,7 +57,7 @@ func (g *Guard) byIssuer(ctx context.Context, users *userSet, text string) (Sess
 		return Session{}, err
 	}
 	if a := u.account(users); a != nil {
-		g.tokens.add(u, a.User)
+		g.tokens.add(u, a)
 		a.spaces.AwaitBlocks(ctx)
 	}
 	return Session{guard: g, name: u.name, method: byIssuer, endUser: u}, nil
@@ -167,6 +167,7 @@ func (p *provider) grant(t *issuer.Token) *account {
 			*a.Patterns(role) = append(*a.Patterns(role), slices.DeleteFunc(grants, isTooLong)...)
 		}
 	}
+	p.expandHeld(a, t)
 	slices.Sort(a.truncated)
 	return a
 }
@@ -232,7 +233,7 @@ func (g *Guard) Explain(ctx context.Context, token string) Explanation {
 		return x
 	}
 	if p, err := g.users.Load().providerOf(parsed); err == nil {
-		for _, template := range slices.Concat(p.read, p.write) {
+		for _, template := range slices.Concat(p.read, p.write, templates(p.Held)) {
 			if grants, _ := template.Expand(parsed); len(grants) == 0 {
 				x.Unused = append(x.Unused, template.String())
 			}

@@ -31,12 +31,15 @@ func (c *tokenCache) get(token string) *endUser {
 	return c.entries[token].user
 }
 
-func (c *tokenCache) add(u *endUser, granted *User) {
+func (c *tokenCache) add(u *endUser, granted *account) {
 	entry := cachedToken{user: u, bytes: cachedTokenBytes + len(u.token) + len(u.name)}
 	for _, role := range []Role{Read, Write} {
 		for _, grant := range *granted.Patterns(role) {
 			entry.bytes += cachedGrantBytes + len(grant)
 		}
+	}
+	for _, held := range granted.held {
+		entry.bytes += 2*cachedGrantBytes + len(held.Prefix)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

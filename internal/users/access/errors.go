@@ -11,7 +11,7 @@ var (
 	// ErrUnauthenticated means that credentials are missing, wrong or revoked.
 	ErrUnauthenticated = errors.New("not logged in")
 	// ErrForbidden means that the user is authenticated but lacks the right.
-	ErrForbidden = errors.New("not allowed")
+	ErrForbidden = caller.ErrForbidden
 	// ErrTooManyRequests means that the client exceeded a rate limit. The request was not carried
 	// out.
 	ErrTooManyRequests = errors.New("too many requests")

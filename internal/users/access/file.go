@@ -107,6 +107,9 @@ func (f *File) Fingerprint() string {
 			}
 			lines = append(lines, fmt.Sprintf("signup %q %d %d %v %q", i.Name, p.NewAccounts.Percent, age, p.Tables, set(p.Blocked)))
 		}
+		if len(i.Held) > 0 {
+			lines = append(lines, fmt.Sprintf("held %q %q %q %d %d", i.Name, set(i.Held), set(i.HeldWith), l.HeldBytes, l.ContentHeldBytes))
+		}
 		if len(i.Require) > 0 {
 			lines = append(lines, fmt.Sprintf("require %q %q", i.Name, set(i.Require)))
 		}

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/kvnode/kvnode/internal/users/holders"
 	"github.com/kvnode/kvnode/internal/users/issuer"
 	"github.com/kvnode/kvnode/internal/users/quota"
 	"github.com/kvnode/kvnode/internal/users/spaces"
@@ -28,6 +29,7 @@ type Guard struct {
 	passwords *passwords
 	tokens    tokenCache
 	spaces    spaces.Registry
+	holders   holders.Registry
 
 	reloading sync.Mutex // serializes reloads, so that the latest file wins; taken before mu
 
@@ -93,6 +95,7 @@ func (g *Guard) Reload() error {
 		g.options.Logger.Warn("the users file may not be as intended", "warning", warning)
 	}
 	g.configureSpaces(users.providers)
+	g.configureHolders(users.providers)
 	g.users.Store(users)
 	g.recheckAll()
 	return nil
@@ -193,6 +196,8 @@ func (g *Guard) subscribe(l *subscription) (release func()) {
 	stopWatch := func() {}
 	if service := l.session.spacesFor(l.right); service != nil {
 		stopWatch = service.Watch(l.session.name, func() { g.recheck(l) })
+	} else if l.session.account().dependsOnHolders(l.right) {
+		stopWatch = l.session.OnChangeOfRecords(func() { g.recheck(l) })
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -260,6 +265,8 @@ type account struct {
 	// spaces is nil unless the issuer of an end user has them. displayName is for their lists of members.
 	spaces      *spaces.Service
 	displayName string
+	// held has the held prefixes of an end user's token, in the order of the users file.
+	held []HeldPrefix
 	// id names an end user's account in spaces. issuedAt is the token's claim iat, or 0.
 	id              string
 	issuedAt        int64

@@ -39,6 +39,10 @@ type Issuer struct {
 	Spaces   string   `yaml:"spaces,omitempty"`
 	Shared   []string `yaml:"shared,omitempty"`
 	Authored []string `yaml:"authored,omitempty"`
+	// Held has prefixes like those of Write. Under them, a user gets the role Write on each record that names her as a
+	// holder, also in the tables HeldWith; see package holders. Release 0.4.0 refuses these fields.
+	Held     []string `yaml:"held,omitempty"`
+	HeldWith []string `yaml:"held_with,omitempty"`
 	Limits   Limits   `yaml:"limits,omitempty"`
 
 	policy signup.Policy
@@ -62,6 +66,10 @@ type Limits struct {
 	// ContentValueBytes and ContentStoredBytes replace them in content tables. Defaults 16 MiB and 256 MiB.
 	ContentValueBytes  Size `yaml:"content_value_bytes,omitempty"`
 	ContentStoredBytes Size `yaml:"content_stored_bytes,omitempty"`
+	// HeldBytes and ContentHeldBytes replace the limits on a prefix for a held one, which a whole company shares.
+	// Defaults 1 GiB and 16 GiB.
+	HeldBytes        Size `yaml:"held_bytes,omitempty"`
+	ContentHeldBytes Size `yaml:"content_held_bytes,omitempty"`
 
 	// Spaces limits the existing spaces that a user has created, and Memberships those that the user belongs to.
 	// Like the following limits, they apply to the whole cluster. Defaults 20 and 1000.
@@ -86,6 +94,7 @@ func (l Limits) withDefaults() Limits {
 		NewDevicesPerDay: cmp.Or(l.NewDevicesPerDay, 20), CPUPercent: cmp.Or(l.CPUPercent, 10),
 		ValueBytes: cmp.Or(l.ValueBytes, 1<<20), StoredBytes: cmp.Or(l.StoredBytes, 16<<20),
 		ContentValueBytes: cmp.Or(l.ContentValueBytes, 16<<20), ContentStoredBytes: cmp.Or(l.ContentStoredBytes, 256<<20),
+		HeldBytes: cmp.Or(l.HeldBytes, 1<<30), ContentHeldBytes: cmp.Or(l.ContentHeldBytes, 16<<30),
 		Spaces: cmp.Or(l.Spaces, 20), Memberships: cmp.Or(l.Memberships, 1000), SharesPerDay: cmp.Or(l.SharesPerDay, 100),
 		SpaceMembers: cmp.Or(l.SpaceMembers, 1000), SpaceInvitations: cmp.Or(l.SpaceInvitations, 100), DeletedSpaces: cmp.Or(l.DeletedSpaces, 1000),
 		SpaceBytes: cmp.Or(l.SpaceBytes, 64<<20), ContentSpaceBytes: cmp.Or(l.ContentSpaceBytes, 1<<30),
@@ -130,7 +139,7 @@ func (i *Issuer) Check() error {
 			return err
 		}
 	}
-	return cmp.Or(i.checkSpaces(), i.checkPolicy(), i.location("").Check())
+	return cmp.Or(i.checkSpaces(), i.checkHeld(), i.checkPolicy(), i.location("").Check())
 }
 
 func checkRequirement(text string) error {
@@ -192,7 +201,7 @@ func (f *File) checkIssuers() error {
 				return fmt.Errorf("the issuers %s and %s accept the same tokens: put their grants into one entry", earlier.Name, i.Name)
 			}
 		}
-		all = append(all, templates(i.Read, i.Write)...)
+		all = slices.Concat(all, templates(i.Read, i.Write), i.heldTemplates())
 	}
 	if len(all) > maxTemplates {
 		return fmt.Errorf("the issuers have %d grants, and the limit is %d: use patterns for the tables", len(all), maxTemplates)
@@ -204,7 +213,7 @@ func (f *File) checkIssuers() error {
 			}
 		}
 	}
-	return f.checkSpaceTables(all)
+	return cmp.Or(f.checkSpaceTables(all), f.checkHeldPrefixes())
 }
 
 // Warnings describes what is valid in the file, but may not be intended.

@@ -39,6 +39,10 @@ func (r *reader) issuer(entry ast.Node) *Issuer {
 			i.Shared = r.texts(value, checkSpaceTable)
 		case "authored":
 			i.Authored = r.texts(value, checkSpaceTable)
+		case "held":
+			i.Held = r.texts(value, checkHeldTemplate)
+		case "held_with":
+			i.HeldWith = r.texts(value, checkHeldTable)
 		case "limits":
 			i.Limits = r.limits(value)
 		case "new_accounts":
@@ -49,7 +53,7 @@ func (r *reader) issuer(entry ast.Node) *Issuer {
 			i.policy.Blocked = r.texts(value)
 		default:
 			r.check(field.Key, errors.New("unknown field; known here: name, issuer, audience, audience_claim, refuse_bound_tokens, require, keys, secret, read, write, "+
-				"spaces, shared, authored, limits, new_accounts, table_limits, blocked"))
+				"spaces, shared, authored, held, held_with, limits, new_accounts, table_limits, blocked"))
 		}
 	}
 	r.check(entry, i.Check())
@@ -73,6 +77,7 @@ func limitFields(l *Limits) (map[string]*uint32, map[string]*Size) {
 	sizes := map[string]*Size{
 		"value_bytes": &l.ValueBytes, "stored_bytes": &l.StoredBytes,
 		"content_value_bytes": &l.ContentValueBytes, "content_stored_bytes": &l.ContentStoredBytes,
+		"held_bytes": &l.HeldBytes, "content_held_bytes": &l.ContentHeldBytes,
 		"space_bytes": &l.SpaceBytes, "content_space_bytes": &l.ContentSpaceBytes,
 	}
 	return numbers, sizes
@@ -92,7 +97,7 @@ func (r *reader) limits(node ast.Node) (l Limits) {
 			*sizes[name], given = Size(size), size
 		default:
 			r.check(field.Key, errors.New("unknown field; known here: requests_per_second, streams, new_devices_per_day, cpu_percent, "+
-				"value_bytes, stored_bytes, content_value_bytes, content_stored_bytes, "+
+				"value_bytes, stored_bytes, content_value_bytes, content_stored_bytes, held_bytes, content_held_bytes, "+
 				"spaces, deleted_spaces, memberships, space_members, space_invitations, shares_per_day, space_bytes, content_space_bytes"))
 		}
 		if given == 0 {

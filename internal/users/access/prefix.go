@@ -96,6 +96,11 @@ func (u *User) keys(role Role, table string) Keys {
 			}
 		}
 	}
+	return keysWith(prefixes)
+}
+
+// keysWith returns the keys that have any of the prefixes, which it reorders.
+func keysWith(prefixes []string) Keys {
 	slices.Sort(prefixes)
 	shortest := prefixes[:0]
 	for _, prefix := range prefixes {

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/users/holders"
 	"github.com/kvnode/kvnode/internal/users/issuer"
 	"github.com/kvnode/kvnode/internal/users/quota"
 	"github.com/kvnode/kvnode/internal/users/spaces"
@@ -25,6 +26,9 @@ type provider struct {
 	read, write []issuer.Template
 	limits      Limits
 	spaces      *spaces.Service // nil if it has none
+	// records has the tables of Held by name, and heldGrants is the result of heldTemplates.
+	records    map[string]*holders.Table
+	heldGrants []issuer.Template
 	// checkedKeys is the set against which the open streams were last checked.
 	checkedKeys atomic.Pointer[issuer.KeySet]
 }
@@ -134,6 +138,9 @@ func quotaRulesOf(f *File) *quota.Rules {
 		rules.Grants = append(rules.Grants, i.spacesConfig().QuotaGrants(int64(i.Limits.withDefaults().StoredBytes))...)
 		for _, t := range templates(i.Write) {
 			rules.Grants = append(rules.Grants, quota.Grant{Template: t, Limit: int64(i.Limits.withDefaults().StoredBytes)})
+		}
+		for _, t := range i.heldTemplates() {
+			rules.Grants = append(rules.Grants, quota.Grant{Template: t, Limit: int64(i.Limits.withDefaults().HeldBytes)})
 		}
 	}
 	return rules

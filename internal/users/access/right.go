@@ -46,6 +46,8 @@ type Right struct {
 	admitsEndUsers bool
 	// admitsOwners is set by WithSpaceOwners.
 	admitsOwners bool
+	// admitsFormerHolders is set by WithFormerHolders.
+	admitsFormerHolders bool
 }
 
 // WithEndUsers returns a right that end users can have too. They lack all others, whatever their grants.

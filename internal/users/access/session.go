@@ -111,7 +111,7 @@ func (s Session) TruncatedGrants() []string {
 }
 
 // Check returns nil if the user has the right. Otherwise it returns ErrForbidden, or
-// ErrUnauthenticated if the credentials have been revoked. It uses the members of spaces that this node knows.
+// ErrUnauthenticated if the credentials have been revoked. It uses the members of spaces and the holders of records that this node knows.
 func (s Session) Check(right Right) error {
 	if s.method == noUsers {
 		return nil
@@ -126,6 +126,14 @@ func (s Session) Check(right Right) error {
 		return errBlocked
 	case right.role == Write && len(right.keys) > 0 && a.isErased():
 		return errErased
+	case a.canHold(right):
+		others, err := a.checkHeld(right)
+		if len(others) == 0 {
+			return err
+		}
+		right.keys = others
+	}
+	switch {
 	case a.isOfSpaces(right):
 		others, err := a.checkSpaces(right)
 		if len(others) == 0 {
@@ -137,6 +145,11 @@ func (s Session) Check(right Right) error {
 	case s.IsEndUser() && !right.admitsEndUsers:
 		return errNotForEndUsers
 	}
+	return s.checkGrants(a, right)
+}
+
+// checkGrants is Check for the rights that the users file or the token gives.
+func (s Session) checkGrants(a *account, right Right) error {
 	switch lack := a.lacks(right); {
 	case lack == "":
 		return nil

@@ -87,11 +87,15 @@ func (s Session) authorize(ctx context.Context, right Right, c *confirmation) er
 	return nil
 }
 
-// MayNeedSpaces reports whether a request with this right may concern the keys of spaces. That includes one in a table of
-// spaces whose keys are not known yet.
-func (s Session) MayNeedSpaces(right Right) bool {
+// MayNeedMembers reports whether a right may depend on the members of spaces or the holders of records, which only nodes
+// know. That includes a request in a table with either, whose keys are not known yet.
+func (s Session) MayNeedMembers(right Right) bool {
 	a := s.account()
-	return a != nil && a.isOfSpaces(right) && (len(right.keys) == 0 || slices.ContainsFunc(right.keys, isInSpace))
+	if a == nil || !a.isOfSpaces(right) && !a.canHold(right) {
+		return false
+	}
+	needsSpaces := a.isOfSpaces(right) && slices.ContainsFunc(right.keys, isInSpace)
+	return len(right.keys) == 0 || needsSpaces || a.dependsOnHolders(right)
 }
 
 // spacesFor returns the service on whose memberships a right depends, or nil.
@@ -158,9 +162,12 @@ func actionOf(role Role) spaces.Action {
 	return spaces.Write
 }
 
-// keys adds the user's spaces to User.keys.
+// keys adds the user's spaces and records to User.keys.
 func (a *account) keys(role Role, table string) Keys {
 	keys := a.User.keys(role, table)
+	if mayHoldMore := len(a.held) > 0 && !keys.All && role <= Write; mayHoldMore {
+		keys = keysWith(append(keys.Prefixes, a.heldKeys(role, table)...))
+	}
 	if a.spaces.Covers(table) && role <= Write {
 		at, _ := slices.BinarySearch(keys.Prefixes, spaces.Root)
 		keys.Prefixes = slices.Insert(keys.Prefixes, at, a.spaces.Prefixes(a.Name, actionOf(role), table)...)
@@ -257,10 +264,15 @@ func (i *Issuer) checkSpaces() error {
 }
 
 func checkSpaceTable(table string) error {
-	if CheckPattern(table) != nil || strings.ContainsAny(table, "*?[]^") {
+	if !isTableName(table) {
 		return fmt.Errorf("bad table %.64q for spaces: give the name of one table, without a pattern or a prefix", table)
 	}
 	return nil
+}
+
+// isTableName reports whether a pattern matches only itself.
+func isTableName(pattern string) bool {
+	return CheckPattern(pattern) == nil && !strings.ContainsAny(pattern, "*?[]^")
 }
 
 // checkSpaceTables returns an error if anything but a membership could give an end user a right in a space.

@@ -53,6 +53,16 @@ func (t Template) errorf(format string, args ...any) error {
 // String returns the template as it was written.
 func (t Template) String() string { return t.text }
 
+// Table returns the pattern of the template's tables.
+func (t Template) Table() string { return t.table }
+
+// In returns the template with the same prefix in another table.
+func (t Template) In(table string) Template {
+	t.text = table + strings.TrimPrefix(t.text, t.table)
+	t.table = table
+	return t
+}
+
 // Claims returns the names of the template's claims.
 func (t Template) Claims() []string { return t.claims }
 
@@ -137,8 +147,11 @@ func (t Template) Check(other Template) error {
 
 // MayGrant reports whether some token could be granted a key with a prefix in a table.
 func (t Template) MayGrant(table, prefix string) bool {
-	return t.relationTo(Template{table: table, texts: []string{prefix}}) != disjoint
+	return t.Overlaps(Template{table: table, texts: []string{prefix}})
 }
+
+// Overlaps reports whether two templates could grant the same key.
+func (t Template) Overlaps(other Template) bool { return t.relationTo(other) != disjoint }
 
 // SharesKeysWith reports whether equal claims give the same keys in both templates.
 func (t Template) SharesKeysWith(other Template) bool {

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/base/listeners"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -21,7 +22,7 @@ const userBytes, membershipBytes, spaceBytes = 112, 72, 344
 // mirror has what a node needs of the table of members to check rights. It is safe for concurrent use.
 type mirror struct {
 	table    string
-	watchers watchers
+	watchers listeners.ByName // those of Service.Watch, by user
 	onBlock  func()
 	bytes    atomic.Int64
 	// followedBlocks is all that a replica knows of the table.
@@ -157,10 +158,10 @@ func (m *mirror) replace(at Position, loaded *index) {
 	}
 	m.mu.Unlock()
 	m.bytes.Store(loaded.bytes)
-	for _, user := range m.watchers.users() {
+	for _, user := range m.watchers.Names() {
 		old, next := before.users[user], loaded.users[user]
 		if hasNews := isNewEpoch || old.version != next.version || !slices.Equal(old.list, next.list); hasNews {
-			m.watchers.notify(user)
+			m.watchers.Notify(user)
 		}
 	}
 }
@@ -191,7 +192,7 @@ func (m *mirror) advance(ctx context.Context, snapshot Snapshot) error {
 	m.mu.Unlock()
 	m.bytes.Store(m.index.bytes)
 	for user := range touched {
-		m.watchers.notify(user)
+		m.watchers.Notify(user)
 	}
 	return nil
 }
@@ -331,43 +332,5 @@ func (x *index) setDeletion(id string, value []byte) {
 	if json.Unmarshal(value, &d.deletionRow) == nil && isID(id) {
 		x.deletions[id] = d
 		x.bytes += spaceBytes
-	}
-}
-
-// watchers has the callbacks of Service.Watch by user, so that a change costs nothing for the streams of others.
-type watchers struct {
-	mu     sync.Mutex
-	byUser map[string][]*func()
-}
-
-func (w *watchers) add(user string, changed func()) (remove func()) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.byUser == nil {
-		w.byUser = map[string][]*func(){}
-	}
-	w.byUser[user] = append(w.byUser[user], &changed)
-	return func() {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.byUser[user] = slices.DeleteFunc(w.byUser[user], func(other *func()) bool { return other == &changed })
-		if len(w.byUser[user]) == 0 {
-			delete(w.byUser, user)
-		}
-	}
-}
-
-func (w *watchers) users() []string {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return slices.Collect(maps.Keys(w.byUser))
-}
-
-func (w *watchers) notify(user string) {
-	w.mu.Lock()
-	callbacks := slices.Clone(w.byUser[user])
-	w.mu.Unlock()
-	for _, changed := range callbacks {
-		(*changed)()
 	}
 }

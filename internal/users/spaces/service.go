@@ -332,7 +332,7 @@ func (s *Service) VersionOf(user string) uint64 { return s.mirror.membershipsOf(
 
 // Watch calls changed after each change of a user's memberships. It must not block, and may be called once more after stop.
 func (s *Service) Watch(user string, changed func()) (stop func()) {
-	return s.mirror.watchers.add(user, changed)
+	return s.mirror.watchers.Add(user, changed)
 }
 
 // Account returns the name of the quota that a space counts towards, and the prefixes of all its spaces.

@@ -71,6 +71,8 @@ func limitPhrases() [][2]string {
 		{"stored_bytes", "(stored_bytes"},
 		{"content_value_bytes", "(content_value_bytes"},
 		{"content_stored_bytes", "(content_stored_bytes"},
+		{"held_bytes", "(held_bytes"},
+		{"content_held_bytes", "(content_held_bytes"},
 		{"spaces", "(spaces)"},
 		{"deleted_spaces", "(deleted_spaces)"},
 		{"memberships", "(memberships)"},

@@ -122,6 +122,10 @@ export class DeviceTable extends TableHistory {
       peek: (key, saved) => table.#peek(toKey(key), saved),
       whenAbsent: (key, signal) => this.#whenAbsent(toKey(key), signal),
       shrinkRefused: (key, shrink, onError) => table.#shrinkRefused(toKey(key), shrink, onError),
+      isWriteOnly: (key) => {
+        const copy = this.#store.database.meta.tables.get(this.name)?.copy;
+        return copy !== undefined && hasKey(copy.write, toKey(key)) && !hasKey(copy.read, toKey(key));
+      },
       guardUnload: (hasUnsaved) => guardUnload(() => hasUnsaved() && !this.#store.status().closed),
     };
   }

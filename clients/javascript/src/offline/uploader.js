@@ -110,11 +110,13 @@ export class Uploader {
     const onHeaders = (/** @type {Headers} */ answered) => note(originOf(answered));
     let isAttempted = false;
     try {
-      const { hash: present, origin } = await this.#fileAtNode(upload, signal);
+      const { hash: present, origin, isHidden } = await this.#fileAtNode(upload, signal);
       const isApplied = upload.isSent && present === cached?.hash;
       if (isApplied) note(origin);
       else {
-        if (!await this.#maySend(upload, present, signal)) return void await this.#blockAsDiverged(upload);
+        // A former holder may not read her record's files. The node lets her replace none, and accepts a repetition.
+        const maySend = isHidden || await this.#maySend(upload, present, signal);
+        if (!maySend) return void await this.#blockAsDiverged(upload);
         const sentAt = upload.isSent ? upload.sentAt : leader.database.queue.clusterTime(now());
         if (!await this.#update(upload, { isSent: true, replaces: present, sentAt })) return;
         isAttempted = true;
@@ -149,12 +151,12 @@ export class Uploader {
    * Describes the file of a key. Its content hash is undefined if it is absent, and "" if the user may not know.
    * @param {Upload} upload
    * @param {AbortSignal} signal
-   * @returns {Promise<{hash?: string, origin?: object}>}
+   * @returns {Promise<{hash?: string, origin?: object, isHidden?: boolean}>}
    */
   #fileAtNode(upload, signal) {
     return download({ remote: this.#leader.remote, signal }, "HEAD", upload).then((found) => found ?? {}, (error) => {
       if (error instanceof UnsentError || ![403, 404, 405].includes(error.status)) throw error;
-      return error.status === 404 ? {} : { hash: "" };
+      return error.status === 404 ? {} : { hash: "", isHidden: error.status === 403 };
     });
   }
 

@@ -14,7 +14,7 @@ from ._errors import (
     NotFoundError, OutcomeUnknownError, PartialWriteError, StaleContextError, UnavailableError, UnconfirmedSaveError,
 )
 from ._history import Difference, Edit, EditGroup, EditPage, Revision, Undone, UndoneKey, UndoReport
-from ._identity import Grant, Identity
+from ._identity import Grant, HeldPrefix, Identity
 from ._lock_record import LockHolder
 from ._management import Handler, Index, Job, PluginInfo
 from ._options import Condition, Query, ReadOptions, Step, TableOptions, Txn, WriteOptions
@@ -26,7 +26,7 @@ from ._sites import Site, SiteRisk
 __all__ = [
     "AccessError", "Author", "Change", "Client", "CommittedError", "Condition", "Conflict", "ConflictError", "Content",
     "Data", "Deleted", "Difference", "Edit", "EditGroup", "EditPage", "Entry", "ErasedUser", "FunctionError", "Grant",
-    "Handler", "Identity", "Index", "Invitation", "Job", "KvnodeError", "Lock", "LockHeldError", "LockHolder",
+    "Handler", "HeldPrefix", "Identity", "Index", "Invitation", "Job", "KvnodeError", "Lock", "LockHeldError", "LockHolder",
     "LockLostError", "LockWatch", "Member", "NotFoundError", "OpenConflict", "OutcomeUnknownError",
     "OverlapReport", "OverlapSide", "Page",
     "PartialWriteError", "PluginInfo", "Query", "ReadOptions", "Reply", "Revision", "Settlement", "Sibling", "Site",

@@ -1,6 +1,6 @@
 """A login as a node sees it."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
 
@@ -15,6 +15,16 @@ class Grant:
 
 
 @dataclass(frozen=True)
+class HeldPrefix:
+    """A prefix under which an end user can hold records. With `excess`, she holds more than a device copies."""
+
+    table: str
+    prefix: str
+    records: int
+    excess: bool
+
+
+@dataclass(frozen=True)
 class Identity:
     """A user and their rights. `name` is None at a node without users, and ISSUER:SUBJECT for an end user."""
 
@@ -22,9 +32,11 @@ class Identity:
     end_user: bool
     expires: datetime | None
     grants: list[Grant]
+    held: list[HeldPrefix] = field(default_factory=list)
 
 
 def decode_identity(raw: dict[str, Any]) -> Identity:
     expires = datetime.fromisoformat(raw["expires"]) if raw.get("expires") else None
     grants = [Grant(grant["role"], grant["table"], grant.get("prefix", "")) for grant in raw.get("grants") or []]
-    return Identity(raw.get("name"), raw.get("end_user", False), expires, grants)
+    held = [HeldPrefix(h["table"], h["prefix"], h["records"], h.get("excess", False)) for h in raw.get("held", [])]
+    return Identity(raw.get("name"), raw.get("end_user", False), expires, grants, held)

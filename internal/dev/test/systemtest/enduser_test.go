@@ -2,6 +2,7 @@ package systemtest_test
 
 import (
 	"bytes"
+	"encoding/base64"
 	"fmt"
 	"io"
 	"maps"
@@ -139,11 +140,41 @@ func TestEveryRouteKeepsAnEndUserWithinThePrefixes(t *testing.T) {
 			require.Equal(t, http.StatusForbidden, sendRaw(t, s.node, requests[route], login).status, route)
 		}
 	}
-	for _, lookup := range []string{"index=name&equal=secret", "content=" + strings.Repeat("0", 64)} {
-		require.Equal(t, http.StatusForbidden, sendRaw(t, s.node, "GET /v1/tables/stock/scan?"+lookup, login).status, lookup)
-	}
+	require.Equal(t, http.StatusForbidden, sendRaw(t, s.node, "GET /v1/tables/stock/scan?content="+strings.Repeat("0", 64), login).status)
 	require.Equal(t, before.Siblings, must(s.node.Get(ctx, "stock", hiddenKey)).Siblings)
 	require.ErrorIs(t, errOf(s.node.Get(ctx, "stock", "shop1/tea")), kv.ErrNotFound)
+}
+
+func TestAnIndexLookupStaysWithinOnePrefix(t *testing.T) {
+	t.Parallel()
+	ctx, s := testContext(t), openShops(t)
+	app := s.withIssuer(t, "write: ['*:{sub}/'], limits: {"+unthrottled+"}")
+	for key, name := range map[string]string{"shop1/b": "milk", "shop1/a": "tea", "shop1/c": "tea", "shop0/secret": "tea", "shop10/secret": "tea", "shop3/x": "secret"} {
+		must(s.node.Put(ctx, "stock", oneKey(key, `{"name":"`+name+`"}`)))
+	}
+	for _, server := range []httpServer{s.node, s.replica(t, "", "stock")} {
+		for _, user := range []tokenUser{s.shop, endUser(t, app, "shop1")} {
+			client, login := user.at(t, server, ""), "Authorization: Bearer "+user.token
+			q, keys := kv.Query{Prefix: "shop1/", Index: kv.IndexQuery{Field: "name", From: kv.Null{}}, Limit: 1}, ""
+			for isFirst := true; isFirst || q.After != ""; isFirst = false {
+				page := must(client.ScanPage(ctx, "stock", q))
+				for _, e := range page.Entries {
+					keys += e.Key + " "
+				}
+				cursor, _ := base64.RawURLEncoding.DecodeString(page.Next)
+				require.NotContains(t, page.Next+string(cursor), "secret")
+				q.After = page.Next
+			}
+			require.Equal(t, "shop1/b shop1/a shop1/c ", keys)
+			require.JSONEq(t, `{"count":2}`, sendRaw(t, server, "GET /v1/tables/stock/count?prefix=shop1/&index=name&equal=tea", login).body)
+			for _, query := range []string{"", "&prefix=shop", "&prefix=shop0/", "&key=shop1*"} {
+				for _, route := range []string{"scan", "entries", "count", "tree"} {
+					got := sendRaw(t, server, "GET /v1/tables/stock/"+route+"?index=name&equal=tea"+query, login)
+					require.Equal(t, http.StatusForbidden, got.status, "%s %s: %s", route, query, got.body)
+				}
+			}
+		}
+	}
 }
 
 func TestAPrefixAllowsScansWatchesAndConflicts(t *testing.T) {

@@ -39,7 +39,12 @@ func withPrefix(name, grant string) tokenUser {
 
 func openShops(t *testing.T) shops {
 	t.Helper()
-	s := shops{cfg: local(t, "a"), root: newTokenUser("root", "admin"), shop: withPrefix("shop", "*:shop1/")}
+	return openShopsAt(t, local(t, "a"))
+}
+
+func openShopsAt(t *testing.T, cfg kvnode.Config) shops {
+	t.Helper()
+	s := shops{cfg: cfg, root: newTokenUser("root", "admin"), shop: withPrefix("shop", "*:shop1/")}
 	s.cfg.UsersFile = fileWith(t, usersText(s.root, s.shop))
 	servingRESP(&s.cfg)
 	s.node = open(t, s.cfg)

@@ -32,6 +32,7 @@ import { hasRoomForRuns, hideRuns, restoreRuns, runsAt, withRunsAt } from "./run
  *   Whenever the key is refused for its size, saves the result of `shrink` if that is smaller.
  * @property {(key: Data, signal: AbortSignal) => Promise<void>} whenAbsent Resolves once the copy has caught up, and
  *   lacks the key.
+ * @property {(key: Data) => boolean} isWriteOnly Reports whether the user is a former holder of the key's record.
  * @property {(hasUnsaved: () => boolean) => () => void} guardUnload
  * @property {(saving: Promise<void>) => Promise<void>} noteClosing Makes later editors wait for a last save.
  */
@@ -364,11 +365,19 @@ export class Editor {
   }
 
   async #nextEntry() {
-    if (this.#checksOtherTabs) {
-      this.#checksOtherTabs = false;
-      await this.#table.get(this.key);
+    // The record has changed hands while Anna is typing. She gets no more news of it, but can finish her sentence.
+    const keepsOwnValue = () => this.#table.isWriteOnly(this.key);
+    if (keepsOwnValue()) return undefined;
+    try {
+      if (this.#checksOtherTabs) {
+        this.#checksOtherTabs = false;
+        await this.#table.get(this.key);
+      }
+      return await this.#table.peek(this.key, this.#saved);
+    } catch (error) {
+      if (/** @type {any} */ (error)?.code === "forbidden" && keepsOwnValue()) return undefined;
+      throw error;
     }
-    return this.#table.peek(this.key, this.#saved);
   }
 
   /** @param {Entry} entry */

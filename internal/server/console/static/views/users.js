@@ -19,7 +19,7 @@ const TABS = [
 const LIMITS = [
   "stored_bytes", "value_bytes", "content_stored_bytes", "content_value_bytes", "space_bytes", "content_space_bytes",
   "requests_per_second", "streams", "cpu_percent", "new_devices_per_day", "spaces", "deleted_spaces", "memberships",
-  "space_members", "space_invitations", "shares_per_day",
+  "space_members", "space_invitations", "shares_per_day", "held_bytes", "content_held_bytes",
 ];
 const UNITS = Object.entries({ GiB: 2 ** 30, MiB: 2 ** 20, KiB: 2 ** 10, B: 1 });
 
