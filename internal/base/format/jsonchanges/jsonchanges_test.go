@@ -215,19 +215,24 @@ func differences(pointer string, a, b any) map[string][2]any {
 	return all
 }
 
+// repeats returns examples that want the repeated name, if there is one.
+func repeats() []example {
+	return []example{
+		{`{"paid":false}`, `{"paid":true,"paid":false}`, []string{"paid"}},
+		{`{"a":[{"b":1}]}`, `{"a":[{"b":2,"\u0062":1}]}`, []string{"b"}},
+		{`{}`, `{"a":{"b":{"c":"}","d" :1,"d":2}}}`, []string{"d"}},
+		{`not JSON`, `[{"a":1,"a":1}]`, []string{"a"}},
+		{`{}`, `{"a":{"a":"a","b":{"a":1},"c":["b","b"]},"b":1}`, nil},
+		{`{"old":{"a":1,"a":2}}`, `{"old":{"a":1,"a":2},"b":1}`, nil},
+		{`{}`, `{"a":1,"a":`, nil},
+	}
+}
+
 func TestFindsARepeatedNameInWhatHasChanged(t *testing.T) {
-	for _, e := range []struct{ before, after, want string }{
-		{`{"paid":false}`, `{"paid":true,"paid":false}`, "paid"},
-		{`{"a":[{"b":1}]}`, `{"a":[{"b":2,"\u0062":1}]}`, "b"},
-		{`{}`, `{"a":{"b":{"c":"}","d" :1,"d":2}}}`, "d"},
-		{`not JSON`, `[{"a":1,"a":1}]`, "a"},
-		{`{}`, `{"a":{"a":"a","b":{"a":1},"c":["b","b"]},"b":1}`, ""},
-		{`{"old":{"a":1,"a":2}}`, `{"old":{"a":1,"a":2},"b":1}`, ""},
-		{`{}`, `{"a":1,"a":`, ""},
-	} {
-		got := ""
+	for _, e := range repeats() {
+		var got []string
 		if name := jsonchanges.Find([]byte(e.before), []byte(e.after)).Repeated; name != nil {
-			got = *name
+			got = []string{*name}
 		}
 		require.Equal(t, e.want, got, e.after)
 	}
