@@ -20,8 +20,8 @@ export const OWN_EVERYWHERE = Object.fromEntries([0, 1, 2, 3, 4, 5].map((depth) 
 export const BUILT_IN_RULES = { "/t": "prose", "/*/s": "sum", "/w": "newest", "/m": "manual", "/o/é": "delete-wins" };
 
 /** Returns the test plugin as a compiler makes it. @param root The repository's folder. */
-export function unlinkedPlugin(rules, root = ".") {
-  const module = readFileSync(join(root, "internal/dev/test/rulesplugin/testdata/rules.wasm"));
+export function unlinkedPlugin(rules, root = ".", file = "rules.wasm") {
+  const module = readFileSync(join(root, "internal/dev/test/rulesplugin/testdata", file));
   const at = module.indexOf('{"/overwritten":"own"}');
   module.fill(" ", at, at + 512).write(JSON.stringify(rules), at);
   return module;
@@ -37,7 +37,12 @@ export function greedyPlugin(root = ".") {
   return linked(readFileSync(join(root, "internal/dev/test/rulesplugin/testdata/greedy.wasm")), root);
 }
 
-function linked(module, root) {
+/** Returns the plugin with a check of writes; see checks.c. */
+export function checkingPlugin(rules) {
+  return linked(unlinkedPlugin(rules, ".", "checks.wasm"));
+}
+
+export function linked(module, root = ".") {
   const name = "kvnode.json-merge";
   module.write("kv_own_version", module.indexOf("kv_abi_version"));
   const jsonMerge = readFileSync(join(root, "plugins/examples/jsonmerge/jsonmerge.wasm"));

@@ -7,6 +7,7 @@
 //   h SHA-256          see handler-download.js
 //   l REVISION         the names of the queue's records and of the keys that one transaction has changed
 //   a, b…, x…          see attachments.js and lost.js
+//   user               see author.js
 //   spaces, members    see space-list.js
 //   overlaps           see overlaps.js
 //   owned              see lost-spaces.js

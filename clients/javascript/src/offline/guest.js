@@ -3,7 +3,9 @@
 // This host cannot interrupt a module. A metered one stops by itself, at the limits that handler-limits.js sets.
 
 import { toBytes } from "../encoding.js";
+import { keyBytes } from "./wire.js";
 
+/** @import { Field } from "./json-changes.js" */
 /** @import { Bytes } from "./wire.js" */
 
 /** @typedef {{times: bigint[], origins: number[], seed: number}} Metadata What a frame has besides the values. */
@@ -24,18 +26,41 @@ import { toBytes } from "../encoding.js";
  * @typedef {{status: number, value?: Bytes, overlaps: string[], numOverlaps: number}} Output
  */
 
+/**
+ * @typedef {object} CheckedWrite
+ * @property {Uint8Array} key
+ * @property {Bytes} before
+ * @property {Bytes} after
+ * @property {number} expires The expiry time that the writer has chosen, or 0. It is in Unix milliseconds, like `now`.
+ * @property {number} now
+ * @property {{name: string, role: string, claims: string, isEndUser: boolean}} user The claims have one character for
+ *   each byte.
+ * @property {string} [config]
+ * @property {Field[]} changes
+ * @property {Field[]} members
+ */
+
+/**
+ * Layout has the size of a frame's records, and what they point to. `field` is the offset of a pointer, which the
+ * length follows, unless that is fixed.
+ * @typedef {{recordBytes: number, blobs: {field: number, bytes: Uint8Array, hasFixedLength?: boolean}[]}} Layout
+ */
+
 export const Status = { KEEP: 0, SET: 1, DELETE: 2, PICK: 3 };
 export const MAX_VALUE_BYTES = 8 << 20, MAX_OVERLAP_BYTES = 4 << 10;
 /** @type {Metadata} Only the cluster knows the real times. */
 const USUAL_METADATA = { times: [1n, 2n], origins: [1, 2], seed: 0 };
 
-const HEADER_BYTES = 64, VERSION_BYTES = 32, PLACE_BYTES = 24;
+const HEADER_BYTES = 64, VERSION_BYTES = 32, PLACE_BYTES = 24, WRITE_BYTES = 40, FIELD_BYTES = 24;
 const MIN_BUFFER_BYTES = 64 << 10, MAX_FRAME_BYTES = 32 << 20;
 const PAGE_BYTES = 64 << 10;
 
 const Frame = { SIZE: 0, VERSIONS: 4, KEY: 8, CONFIG: 16, NOW: 24, SEED: 32, OUT: 40, REPLY: 48, AUX: 56, FLAGS: 60 };
-const Version = { TIME: 0, ORIGIN: 8, VALUE: 16, FLAGS: 24 };
-const Flag = { DELETE: 1, BASE: 1, NEW: 2, PLACE: 8, REMOVALS_WIN: 32 };
+const Version = { TIME: 0, ORIGIN: 8, VALUE: 16, FLAGS: 24, EXPIRES: 28 };
+const Write = { USER: 0, ROLE: 8, CLAIMS: 16, FLAGS: 24, CHANGES: 28, MEMBERS: 32 };
+const Offsets = { BEFORE: 8, AFTER: 16 };
+const Flag = { DELETE: 1, END_USER: 1, BASE: 1, NEW: 2, PLACE: 8, WRITE: 16, REMOVALS_WIN: 32 };
+const WALL_CLOCK = 0;
 const Errno = { SUCCESS: 0, BAD_FILE: 8, NOT_SUPPORTED: 52 };
 
 /** @typedef {{memory: Uint8Array, globals: [string, unknown][], random: bigint}} Snapshot */
@@ -46,13 +71,15 @@ export class Guest {
   exports;
   /** The state of random_get. */
   #random = 0n;
+  /** The wall clock in Unix milliseconds. It is 0 unless a check is running. */
+  #now = 0;
 
   /**
    * @param {WebAssembly.Module} module
    * @param {Snapshot} [snapshot] It takes the place of the initialisation.
    */
   constructor(module, snapshot) {
-    const system = systemCalls(() => new DataView(this.#buffer), () => this.#nextRandom());
+    const system = systemCalls(() => new DataView(this.#buffer), () => this.#nextRandom(), () => this.#now);
     /** @type {Record<string, Record<string, Function>>} */
     const imports = {};
     for (const { module: from, name } of WebAssembly.Module.imports(module)) {
@@ -84,6 +111,21 @@ export class Guest {
     new DataView(this.#buffer).setUint32(frame + Frame.SIZE, HEADER_BYTES, true);
     if (this.exports.merge_rules(frame) !== 0) throw new TypeError("the plugin's merge_rules has failed");
     return readOut(new DataView(this.#buffer, frame, HEADER_BYTES));
+  }
+
+  /**
+   * Calls check_write, and returns the message of a refusal.
+   * @param {CheckedWrite} write
+   */
+  checkWrite(write) {
+    const frame = this.#writeCheckFrame(write);
+    this.#now = write.now;
+    try {
+      if (this.exports.check_write(frame) >= 0) return undefined;
+    } finally {
+      this.#now = 0;
+    }
+    return readOut(new DataView(this.#buffer, frame, HEADER_BYTES), Frame.REPLY);
   }
 
   /**
@@ -148,13 +190,8 @@ export class Guest {
    * @param {Metadata} metadata
    */
   #writeFrame(conflict, { times, origins, seed }) {
-    const { older, newer, base, place } = conflict, blobs = blobsOf(conflict);
-    let offset = recordOf(base ? 3 : 2) + (place ? PLACE_BYTES : 0);
-    const size = blobs.reduce((sum, { bytes }) => sum + aligned(bytes.length), offset), address = this.#allocate(size);
-    const frame = new Uint8Array(this.#buffer, address, size), view = new DataView(frame.buffer, address, size);
-    const put = (/** @type {number} */ at, /** @type {number} */ number) => view.setUint32(at, number, true);
-
-    put(Frame.SIZE, size);
+    const { older, newer, base, place } = conflict, recordBytes = recordOf(base ? 3 : 2) + (place ? PLACE_BYTES : 0);
+    const { address, view, put } = this.#layOut({ recordBytes, blobs: blobsOf(conflict) });
     put(Frame.VERSIONS, 2);
     view.setBigUint64(Frame.NOW, times[1], true);
     put(Frame.SEED, seed);
@@ -165,14 +202,81 @@ export class Guest {
       put(recordOf(i) + Version.ORIGIN, origins[i]);
       put(recordOf(i) + Version.FLAGS, value ? 0 : Flag.DELETE);
     }
-    for (const { field, bytes } of blobs) {
-      frame.set(bytes, offset);
-      put(field, address + offset);
-      put(field + 4, bytes.length);
-      offset += aligned(bytes.length);
+    return address;
+  }
+
+  /** @param {CheckedWrite} write */
+  #writeCheckFrame(write) {
+    const { before, after, changes, members } = write, record = recordOf(before ? 2 : 1);
+    const { address, view, put } = this.#layOut(layoutOfCheck(write));
+    put(Frame.VERSIONS, 1);
+    view.setBigUint64(Frame.NOW, BigInt(write.now), true);
+    put(Frame.FLAGS, Flag.WRITE | (before ? Flag.BASE : Flag.NEW));
+    put(recordOf(0) + Version.FLAGS, after ? 0 : Flag.DELETE);
+    put(record + Write.FLAGS, write.user.isEndUser ? Flag.END_USER : 0);
+    put(record + Write.CHANGES, changes.length);
+    put(record + Write.MEMBERS, members.length);
+    /** @type {(at: number, value: Field["before"]) => void} */
+    const putSpan = (at, value) => {
+      put(at, value?.offset ?? 0);
+      put(at + 4, value?.text.length ?? 0);
+    };
+    for (const [i, field] of [...changes, ...members].entries()) {
+      putSpan(record + WRITE_BYTES + FIELD_BYTES * i + Offsets.BEFORE, field.before);
+      putSpan(record + WRITE_BYTES + FIELD_BYTES * i + Offsets.AFTER, field.after);
     }
     return address;
   }
+
+  /**
+   * Allocates a frame, and writes its size and its blobs.
+   * @param {Layout} layout
+   */
+  #layOut(layout) {
+    const size = sizeOf(layout), address = this.#allocate(size);
+    const frame = new Uint8Array(this.#buffer, address, size), view = new DataView(frame.buffer, address, size);
+    const put = (/** @type {number} */ at, /** @type {number} */ number) => view.setUint32(at, number, true);
+    put(Frame.SIZE, size);
+    let offset = layout.recordBytes;
+    for (const { field, bytes, hasFixedLength } of layout.blobs) {
+      frame.set(bytes, offset);
+      put(field, address + offset);
+      if (!hasFixedLength) put(field + 4, bytes.length);
+      offset += aligned(bytes.length);
+    }
+    return { address, view, put };
+  }
+}
+
+/** @param {CheckedWrite} write */
+export function frameBytesOfCheck(write) {
+  return sizeOf(layoutOfCheck(write));
+}
+
+/**
+ * @param {CheckedWrite} write
+ * @returns {Layout}
+ */
+function layoutOfCheck({ key, before, after, expires, user, config, changes, members }) {
+  const versions = before ? [after, before] : [after], record = recordOf(versions.length);
+  const fields = [...changes, ...members], expiry = new Uint8Array(8);
+  new DataView(expiry.buffer).setBigUint64(0, BigInt(expires), true);
+  const blobs = [
+    { field: Frame.KEY, bytes: key },
+    ...versions.map((bytes, i) => ({ field: recordOf(i) + Version.VALUE, bytes: bytes ?? new Uint8Array() })),
+    { field: record + Write.USER, bytes: toBytes(user.name) },
+    { field: record + Write.ROLE, bytes: toBytes(user.role) },
+    { field: record + Write.CLAIMS, bytes: keyBytes(user.claims) },
+    ...fields.map(({ pointer }, i) => ({ field: record + WRITE_BYTES + FIELD_BYTES * i, bytes: keyBytes(pointer) })),
+    ...expires ? [{ field: recordOf(0) + Version.EXPIRES, bytes: expiry, hasFixedLength: true }] : [],
+    ...config ? [{ field: Frame.CONFIG, bytes: toBytes(config) }] : [],
+  ];
+  return { recordBytes: record + WRITE_BYTES + FIELD_BYTES * fields.length, blobs };
+}
+
+/** @param {Layout} layout */
+function sizeOf({ recordBytes, blobs }) {
+  return blobs.reduce((sum, { bytes }) => sum + aligned(bytes.length), recordBytes);
 }
 
 /**
@@ -201,8 +305,8 @@ function aligned(length) {
 }
 
 /** @param {DataView} header */
-function readOut(header) {
-  const address = header.getUint32(Frame.OUT, true), length = header.getUint32(Frame.OUT + 4, true);
+function readOut(header, field = Frame.OUT) {
+  const address = header.getUint32(field, true), length = header.getUint32(field + 4, true);
   return new Uint8Array(header.buffer, length && address, length).slice();
 }
 
@@ -223,9 +327,10 @@ function readOverlaps(header) {
  * Returns the imports that language runtimes need. As in a node, they give fixed results.
  * @param {() => DataView} memory
  * @param {() => bigint} nextRandom
+ * @param {() => number} now
  * @returns {Record<string, (...args: any[]) => number>}
  */
-function systemCalls(memory, nextRandom) {
+function systemCalls(memory, nextRandom, now) {
   const succeed = () => Errno.SUCCESS;
   const trap = () => {
     throw new WebAssembly.RuntimeError("the handler has exited");
@@ -241,8 +346,12 @@ function systemCalls(memory, nextRandom) {
     abort: trap, proc_exit: trap,
     args_sizes_get: emptySizes, environ_sizes_get: emptySizes,
     clock_res_get: (_clock, result) => oneNanosecond(result),
-    clock_time_get: (_clock, _precision, result) => oneNanosecond(result),
-    "Date.now": () => 0,
+    clock_time_get(clock, _precision, result) {
+      if (clock !== WALL_CLOCK || now() === 0) return oneNanosecond(result);
+      memory().setBigUint64(result, BigInt(now()) * 1_000_000n, true);
+      return Errno.SUCCESS;
+    },
+    "Date.now": now,
     poll_oneoff: () => Errno.NOT_SUPPORTED,
     random_get(address, length) {
       for (let i = 0, word = 0n; i < length; i++, word >>= 8n) {

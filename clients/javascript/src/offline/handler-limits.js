@@ -50,11 +50,11 @@ export class Budget {
 
   /**
    * @param {Limits | undefined} limits Those of a module that is not metered have no effect.
-   * @param {Conflict} conflict The whole merge.
+   * @param {Conflict | number} input The whole merge, or the size of another call's frame.
    */
-  constructor(limits, conflict) {
+  constructor(limits, input) {
     const { fuel = DEFAULT_FUEL, fuel_per_byte: perByte = 0 } = this.#limits = limits ?? {};
-    this.#fuel = Math.min(fuel + perByte * frameBytesOf(conflict), MAX_FUEL);
+    this.#fuel = Math.min(fuel + perByte * (typeof input === "number" ? input : frameBytesOf(input)), MAX_FUEL);
     this.#fuelLeft = BigInt(this.#fuel);
   }
 
@@ -66,15 +66,26 @@ export class Budget {
    * @returns {Output}
    */
   resolve(guest, conflict, metadata) {
+    return this.spend(guest, frameBytesOf(conflict), () => guest.resolve(conflict, metadata));
+  }
+
+  /**
+   * Makes any call of a guest within the limits.
+   * @template T
+   * @param {Guest} guest
+   * @param {number} frameBytes
+   * @param {() => T} call
+   */
+  spend(guest, frameBytes, call) {
     const { kv_fuel: fuel, kv_fuel_rest: rest, kv_g_max_pages: maxPages } = guest.exports;
-    if (!maxPages) return guest.resolve(conflict, metadata);
+    if (!maxPages) return call();
     const { memory_bytes: fixed = DEFAULT_MEMORY_BYTES, memory_per_byte: perByte = 0 } = this.#limits;
-    maxPages.value = Math.floor(Math.min(fixed + perByte * frameBytesOf(conflict), MAX_MEMORY_BYTES) / PAGE_BYTES);
+    maxPages.value = Math.floor(Math.min(fixed + perByte * frameBytes, MAX_MEMORY_BYTES) / PAGE_BYTES);
     // A node hands out fuel in slices, between which other work can run. A page could not use such a pause.
     fuel.value = this.#fuelLeft;
     rest.value = 0n;
     try {
-      return guest.resolve(conflict, metadata);
+      return call();
     } catch (cause) {
       if (fuel.value >= 0n) throw cause;
       throw new WebAssembly.RuntimeError(`out of fuel: more than ${this.#fuel} units`);

@@ -11,6 +11,7 @@ import { PACKED_HANDLERS } from "./generated/handlers.js";
 import { Guest, MAX_VALUE_BYTES, Status } from "./guest.js";
 import { Budget, descriptionOf } from "./handler-limits.js";
 import { hasOwnRules, OwnRules } from "./own-rules.js";
+import { loadCheck } from "./plugin-check.js";
 import { areAllProse } from "./prose.js";
 import { isSameDocument } from "./same-document.js";
 import { sha256Hex } from "./tasks.js";
@@ -39,6 +40,7 @@ import { deflate } from "./wire.js";
  *   undefined unless the result is a value that has the changes of both sides.
  * @property {(edit: Edit) => {value: Uint8Array, overlaps: string[]} | undefined} overwrite Is like `fold`, but a
  *   change may lose at the listed overlaps.
+ * @property {import("./plugin-check.js").Check} [check] It is there if the module checks writes.
  * @property {string} [hash] The module's SHA-256. That of a WebAssembly.Module is unknown, unless it is metered.
  */
 
@@ -116,6 +118,7 @@ export async function loadHandler(name, { module, onTrap } = {}) {
   };
   return {
     hash,
+    check: await loadCheck(compiled, bytes, plugin),
     merge: (edit) => attempt(runner.run, edit).value,
     fold(edit) {
       const { value, overlaps, keepsBoth } = attempt(runner.runToStore, edit);

@@ -5,8 +5,9 @@ import { toKey } from "./wire.js";
 /** @import { Meta } from "./database.js" */
 /** @import { Key } from "./wire.js" */
 
+/** @typedef {{role: string, table: string, prefix?: string}} Grant Its table is a pattern. */
 /**
- * @typedef {{name?: string, grants?: {role: string, table: string, prefix?: string}[],
+ * @typedef {{name?: string, end_user?: boolean, grants?: Grant[], held?: (Grant | string)[],
  *   spaces?: {shared?: string[], authored?: string[]}[]}} Identity
  */
 /** @typedef {{table: string, role?: "read" | "write", key?: Key}} Right Without a key, it is for any key. */
@@ -28,12 +29,20 @@ export function isOwner({ user, login }, name, token) {
  */
 export function loginOf(name = "", token = "") {
   try {
-    const { iss, aud } = JSON.parse(atob(token.split(".")[1].replaceAll("-", "+").replaceAll("_", "/")));
+    const { iss, aud } = JSON.parse(claimsOf(token));
     const subject = name.slice(name.indexOf(":") + 1);
     return iss && name.includes(":") ? JSON.stringify([iss, [aud].flat().sort(), subject]) : undefined;
   } catch {
     return undefined; // it is not a JWT
   }
+}
+
+/**
+ * Returns the payload of a JWT, with one character for each byte. It throws for any other token.
+ * @param {string} token
+ */
+export function claimsOf(token) {
+  return atob(token.split(".")[1].replaceAll("-", "+").replaceAll("_", "/"));
 }
 
 /**

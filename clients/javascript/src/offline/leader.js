@@ -3,6 +3,7 @@
 import { KvnodeError } from "../errors.js";
 import { onAbort } from "../wait.js";
 import { cacheLimit } from "./attachments.js";
+import { storeAuthor } from "./author.js";
 import { Connection } from "./connection.js";
 import { StoredDrafts } from "./drafts.js";
 import { REOPEN, UncopyableError } from "./follower.js";
@@ -264,7 +265,8 @@ export class Leader {
    * @param {Identity} identity
    * @param {string} [token]
    */
-  async #checkUser({ name, grants }, token) {
+  async #checkUser(identity, token) {
+    const { name, grants } = identity;
     const { user: owner = name, login: known } = this.database.meta, login = loginOf(name, token);
     if (!isOwner(this.database.meta, name, token)) {
       const advice = "open the store with each user's own ID; after a move to another provider, the issuer's entry has to keep its name";
@@ -273,6 +275,7 @@ export class Leader {
     if (name && (name !== this.database.meta.user || login !== known)) {
       await this.transact("sync", ({ meta }) => Object.assign(meta, { user: name, login }));
     }
+    await storeAuthor(this, identity, token);
     // A feed keeps the rights of its token. After the user has joined a team, the next feed has that team's keys.
     const before = this.#grants;
     this.#grants = JSON.stringify(grants);

@@ -20,6 +20,7 @@ import { checkCopied, checkFollowed, spanOf } from "./prefixes.js";
 import { isCorrectable } from "./queue/corrections.js";
 import { hashOfKey, lacksSave } from "./queue/links.js";
 import { MAX_VALUE_BYTES } from "./queue/records.js";
+import { refuseAsPlugin } from "./refusals.js";
 import { mergeToShow } from "./stand-in.js";
 import { boundsOf, inOrder, LiveView, readRange } from "./view.js";
 import { idOf, isEqual, keyBytes, toKey } from "./wire.js";
@@ -27,10 +28,17 @@ import { idOf, isEqual, keyBytes, toKey } from "./wire.js";
 /** @import { Abortable, Data, StoredEntry, TTL, Value } from "../types.js" */
 /** @import { Step } from "./database.js" */
 /** @import { TypingTable } from "./editing/editor.js" */
-/** @import { Expiry, Origin } from "./queue/types.js" */
+/** @import { Expiry, Origin, Seen } from "./queue/types.js" */
 /** @import { DeviceStore } from "./store.js" */
-/** @import { Mode, Range } from "./types.js" */
+/** @import { Mode, Range, WriteOptions } from "./types.js" */
 /** @import { Bytes, Key } from "./wire.js" */
+
+/**
+ * @typedef {object} Manner
+ * @property {Expiry} [expiry] Without it, the key keeps the one that it has.
+ * @property {Seen} [seen] What was edited.
+ * @property {boolean} [check]
+ */
 
 const MAX_KEY_BYTES = 1 << 10, MAX_TTL_MS = 100 * 365 * 86_400_000;
 const MAX_VIEWS = 256;
@@ -164,15 +172,15 @@ export class DeviceTable extends TableHistory {
   /**
    * @param {Entry | StoredEntry} given
    * @param {Value} value
-   * @param {{ttl?: TTL}} [options]
+   * @param {WriteOptions} [options]
    */
-  async save(given, value, { ttl } = {}) {
+  async save(given, value, { ttl, check } = {}) {
     // Only the application could have changed an entry's bytes in place.
     const seen = this.#isForTyping && given instanceof Entry ? given : Entry.from(given);
     const bytes = bytesOf(value, seen.value), expiry = expiryOf(ttl);
     // A pending entry may have been discarded, and then even an unchanged value is not what is stored.
     if (isEqual(seen.value, bytes) && !expiry && !seen.pending) return seen;
-    const write = () => this.#saveNew(given, seen, bytes, expiry);
+    const write = () => this.#saveNew(given, seen, bytes, { expiry, check });
     return this.#isForTyping ? (await write()).saved : this.#saveOnce(seen, bytes, ttl, write);
   }
 
@@ -202,9 +210,9 @@ export class DeviceTable extends TableHistory {
    * @param {object} given The entry as the caller has passed it.
    * @param {Entry} seen
    * @param {Uint8Array} value
-   * @param {Expiry | undefined} expiry
+   * @param {Manner} manner
    */
-  #saveNew(given, seen, value, expiry) {
+  #saveNew(given, seen, value, manner) {
     if (this.#saving.has(given) && !this.#hasWarned) {
       this.#hasWarned = true;
       console.warn(REPEATED_SAVE);
@@ -212,7 +220,7 @@ export class DeviceTable extends TableHistory {
     this.#saving.add(given);
     const key = toKey(seen.key), use = { isInternal: this.#isForTyping };
     return this.#transact("sync", async (step) => {
-      const origin = await this.#write(step, key, value, expiry, seen);
+      const origin = await this.#write(step, key, value, { ...manner, seen: seenOf(step.meta.issuer, seen) });
       return { saved: savedEntry(step, { table: this.name, key, value }, origin, use), origin };
     }).finally(() => this.#saving.delete(given));
   }
@@ -221,10 +229,10 @@ export class DeviceTable extends TableHistory {
    * @template {Value | null} T
    * @param {Data} key
    * @param {(entry: Entry) => T | Promise<T>} change
-   * @param {{ttl?: TTL}} [options]
+   * @param {WriteOptions} [options]
    * @returns {Promise<T>}
    */
-  async modify(key, change, { ttl } = {}) {
+  async modify(key, change, { ttl, check } = {}) {
     const own = toKey(key), expiry = expiryOf(ttl);
     await this.#store.awaitTable(this.name, true);
     for (;;) {
@@ -233,7 +241,8 @@ export class DeviceTable extends TableHistory {
       const value = await change(entry), bytes = value === null ? null : bytesOf(value, seen.value);
       const isWritten = await this.#transact("sync", async (step) => {
         const shown = await this.#entryOf(step, own);
-        return isEqual(shown.value, seen.value) && !isUnresolved(shown) && this.#write(step, own, bytes, expiry, shown);
+        if (!isEqual(shown.value, seen.value) || isUnresolved(shown)) return false;
+        return this.#write(step, own, bytes, { expiry, check, seen: seenOf(step.meta.issuer, shown) });
       });
       if (isWritten) return value;
     }
@@ -242,17 +251,36 @@ export class DeviceTable extends TableHistory {
   /**
    * @param {Data} key
    * @param {Value} value
-   * @param {{ttl?: TTL}} [options]
+   * @param {WriteOptions} [options]
    */
-  async put(key, value, { ttl } = {}) {
+  async put(key, value, { ttl, check } = {}) {
     const own = toKey(key), bytes = bytesOf(value), expiry = expiryOf(ttl) ?? {};
-    await this.#transact("sync", (step) => this.#write(step, own, bytes, expiry));
+    await this.#transact("sync", (step) => this.#write(step, own, bytes, { expiry, check }));
   }
 
-  /** @param {Data} key */
-  async delete(key) {
+  /**
+   * @param {Data} key
+   * @param {Value | null} base
+   * @param {Value | null} value
+   * @param {WriteOptions} [options]
+   */
+  async apply(key, base, value, { ttl, check } = {}) {
+    const own = toKey(key), expiry = expiryOf(ttl), before = base === null ? null : bytesOf(base);
+    const after = value === null ? null : bytesOf(value, before);
+    await this.#transact("sync", async (step) => {
+      const { tableID } = await copyOf(step, this.name, own);
+      const seen = { value: before, origin: { tableID, positions: [] } };
+      await this.#write(step, own, after, { expiry, check, seen });
+    });
+  }
+
+  /**
+   * @param {Data} key
+   * @param {Pick<WriteOptions, "check">} [options]
+   */
+  async delete(key, { check } = {}) {
     const own = toKey(key);
-    await this.#transact("sync", (step) => this.#write(step, own, null, {}));
+    await this.#transact("sync", (step) => this.#write(step, own, null, { expiry: {}, check }));
   }
 
   /**
@@ -270,7 +298,7 @@ export class DeviceTable extends TableHistory {
       if (source === target) return;
       if (taken.exists) throw new ConflictError("conflict", "the new key exists: choose another, or delete it first");
       const { ttl, expires } = step.queue.shown(idOf({ table, key: source })) ?? await copyOf(step, table, source);
-      await this.#write(step, target, entry.value, { ttl, expires });
+      await this.#write(step, target, entry.value, { expiry: { ttl, expires }, check: false });
       const copy = await copyOf(step, table, source);
       step.queue.write(step.now, { table, key: source, value: null, copy, movedTo: target });
     });
@@ -327,7 +355,8 @@ export class DeviceTable extends TableHistory {
         const entry = await this.#entryOf(step, key);
         if (!entry.value || !entry.pending) return;
         const value = bytesOf(shrink(entry), entry.value);
-        if (value.length < entry.value.length) await this.#write(step, key, value, undefined, entry);
+        if (value.length >= entry.value.length) return;
+        await this.#write(step, key, value, { seen: seenOf(step.meta.issuer, entry) });
       }).catch((error) => this.#store.status().closed || onError(error));
     });
   }
@@ -366,17 +395,15 @@ export class DeviceTable extends TableHistory {
    * @param {Step} step
    * @param {Key} key
    * @param {Bytes} value
-   * @param {Expiry | undefined} expiry Without it, the key keeps the one that it has.
-   * @param {Entry} [entry] The entry that was edited.
+   * @param {Manner} manner
    */
-  async #write(step, key, value, expiry, entry) {
-    const { name: table } = this, { queue, now, meta } = step;
+  async #write(step, key, value, { expiry, seen, check }) {
+    const { name: table } = this, { queue, now } = step;
     const rules = checkWrite(step, table, key, value);
     const { hasDefaultTTL, acceptsOldWrites, handlerHash } = rules;
     let copy = await copyOf(step, table, key);
     const isTyped = this.#isTyped(step), last = queue.shown(idOf({ table, key }), isTyped);
     const shown = last ? queue.show(last, now).value : copy.value;
-    const seen = entry && seenOf(meta.issuer, entry);
     checkSize(value, seen ? seen.value : shown);
     if (seen?.value) checkNotErased(step, idOf({ table, key }));
     // Of an unresolved key, the person has seen one sibling, and replaces only that.
@@ -384,10 +411,21 @@ export class DeviceTable extends TableHistory {
     const isOlder = seen && !isEqual(seen.value, shown);
     const edit = { key: keyBytes(key), shown, value, seen: seen?.value ?? null };
     const merged = isOlder ? mergeToShow(this.#store.handlers, rules, edit) : undefined;
-    const { ttl, expires } = expiryOfWrite(value, expiry, shown && (last ?? copy));
+    const current = shown && (last ?? copy), { ttl, expires } = expiryOfWrite(value, expiry, current);
+    await this.#check(step, { table, key, shown, value, seen, merged, expiry, current }, check);
     step.addsData = true;
     const ofTable = { table, hasDefaultTTL, acceptsOldWrites, isTyped, mayBeFolded: Boolean(handlerHash) };
     return queue.write(now, { ...ofTable, key, value, copy, seen, merged, ttl, expires, keepsExpiry: !expiry });
+  }
+
+  /**
+   * @param {Step} step
+   * @param {import("./refusals.js").Attempt} attempt
+   * @param {boolean} isWanted
+   */
+  async #check(step, attempt, isWanted = true) {
+    // An editor would lose what is typed after a refusal.
+    if (isWanted && !this.#isForTyping) await refuseAsPlugin(step, this.#store.handlers, attempt);
   }
 
   static {

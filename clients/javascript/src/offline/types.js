@@ -181,7 +181,14 @@
  */
 
 /**
- * Table reads the copy with the pending writes over it. A write resolves once it is saved here.
+ * @typedef {object} WriteOptions
+ * @property {TTL} [ttl]
+ * @property {boolean} [check] With false, the page does not run the check of the table's plugin. A node still does.
+ */
+
+/**
+ * Table reads the copy with the pending writes over it. A write resolves once it is saved here. It fails with
+ * "invalid_value" if the check of the table's plugin refuses it.
  * @template [D=any]
  * @typedef {object} Table
  * @property {string} name
@@ -191,13 +198,16 @@
  *   Returns an editor, which follows the key and saves its changes until it is closed. With `text`, which is the
  *   default for text-merge, its value is a string instead of parsed JSON.
  * @property {(range?: Range & Abortable) => AsyncGenerator<Entry<D>, void>} scan
- * @property {(seen: Entry | StoredEntry, value: Writable<D>, options?: {ttl?: TTL}) => Promise<Entry<D>>} save Returns
+ * @property {(seen: Entry | StoredEntry, value: Writable<D>, options?: WriteOptions) => Promise<Entry<D>>} save Returns
  *   an entry with the caller's own value, for the editor's next save. Fails with "stale_context" if `seen` has a
  *   discarded edit. The same value from the same entry counts once within ten minutes, as on a double click.
  * @property {<T extends Writable<D> | null>(key: Data, change: (entry: Entry<D>) => T | Promise<T>,
- *   options?: {ttl?: TTL}) => Promise<T>} modify
- * @property {(key: Data, value: Writable<D>, options?: {ttl?: TTL}) => Promise<void>} put
- * @property {(key: Data) => Promise<void>} delete
+ *   options?: WriteOptions) => Promise<T>} modify
+ * @property {(key: Data, value: Writable<D>, options?: WriteOptions) => Promise<void>} put
+ * @property {(key: Data, base: Writable<D> | null, value: Writable<D> | null, options?: WriteOptions) => Promise<void>}
+ *   apply Merges the change from `base` to `value` into the key, like a save that names no version. Null means absent.
+ *   Each call counts.
+ * @property {(key: Data, options?: Pick<WriteOptions, "check">) => Promise<void>} delete
  * @property {(from: Data, to: Data) => Promise<void>} move Gives a document a key that does not exist yet. The cluster
  *   deletes the old key only once it has the new one.
  * @property {(range: Range, listener: (entries: Entry<D>[]) => void) => () => void} subscribe Calls the listener once

@@ -13,11 +13,17 @@ export { isEqual } from "../encoding.js";
 const decoder = new TextDecoder();
 /** So much is compressed or decompressed without giving way to other tasks. */
 const MAX_BLOCKING_BYTES = 16 << 10;
+const MAX_ARGUMENTS = 4096;
 
 /** @param {Data} data */
 export function toKey(data) {
   if (typeof data === "string" && isASCII(data)) return data;
-  return toBytes(data).reduce((key, byte) => key + String.fromCharCode(byte), "");
+  const bytes = toBytes(data);
+  let key = "";
+  for (let at = 0; at < bytes.length; at += MAX_ARGUMENTS) {
+    key += Reflect.apply(String.fromCharCode, null, bytes.subarray(at, at + MAX_ARGUMENTS));
+  }
+  return key;
 }
 
 /**

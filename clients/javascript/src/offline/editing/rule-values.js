@@ -34,6 +34,17 @@ export function withoutRuns(place, merged, config) {
 }
 
 /**
+ * Returns a whole document without its runs, for a check.
+ * @param {Uint8Array} document
+ * @param {string} config That of json-merge.
+ */
+export function documentWithoutRuns(document, config) {
+  if (!config || !document.includes(TILDE)) return document;
+  const rules = JSON.parse(config);
+  return edited(document, (value) => hideRuns(value, (path) => hasProseRule(rules, toPointer(path))).visible);
+}
+
+/**
  * Keeps the bytes of a value that a change returns as it is.
  * @param {Uint8Array} bytes
  * @param {(value: unknown) => unknown} change
