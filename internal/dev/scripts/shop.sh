@@ -21,6 +21,8 @@ check_shop() {
 	local episodes=3 client
 	[[ $1 != typescript ]] || episodes=8
 	build_shop "$1"
+	check "the page decides the checks of the shop in $1 like a node" env SHOP_PLUGINS="$WORK/$1/shop.wasm" \
+		node --test --test-name-pattern '^the shop' clients/javascript/test/offline-checks.test.js
 	torture "$WORK/$1/shop.wasm" "${EPISODES:-$episodes}" | tee "$WORK/report" || fail "the shop in $1 merges every order correctly"
 	# A client that cannot run the plugin shows each value as it was saved, which passes every check.
 	for client in "a device" "the browser"; do
@@ -46,6 +48,7 @@ need node npm jq chromium
 make_work_dir
 use_kvnode
 use_debian_crates
+node clients/javascript/pack-handlers.js
 BROWSER=$(command -v chromium)
 export BROWSER
 [[ clients/browsers/node_modules/.package-lock.json -nt clients/browsers/package-lock.json ]] ||
