@@ -1,7 +1,7 @@
 // Real nodes on free loopback ports, and stores that reach them. KVNODE names the binary.
 
-import { execFileSync, spawn } from "node:child_process";
-import { once, setMaxListeners } from "node:events";
+import { execFileSync } from "node:child_process";
+import { setMaxListeners } from "node:events";
 import { cpSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -10,20 +10,18 @@ import { Client } from "kvnode";
 import { open } from "kvnode/offline";
 import { inMemory } from "kvnode/offline/memory";
 
+const { NodeProcess } = await import(new URL("process.js", import.meta.resolve("kvnode/testing")));
+
 export const directory = mkdtempSync(join(tmpdir(), "kvnode-"));
 writeFileSync(join(directory, "cluster.secret"), "the secret of a cluster in a test");
-const running = new Set();
-process.on("exit", () => {
-  for (const child of running) child.kill("SIGKILL");
-  rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
-});
+process.on("exit", () => rmSync(directory, { recursive: true, force: true, maxRetries: 5 }));
 
 export const command = (...args) => execFileSync(process.env.KVNODE, args, { encoding: "utf8", cwd: directory, stdio: "pipe" }).trim();
 
 export class Node {
   static #count = 0;
   #data = join(directory, String(Node.#count++));
-  #child;
+  #process;
 
   constructor(name, ...flags) {
     const isDevice = flags.includes("--follow");
@@ -36,21 +34,9 @@ export class Node {
   async start() {
     const route = this.route ? ["--route", this.route] : [];
     const args = ["start", "--http=127.0.0.1:0", ...route, "--data", this.#data, ...this.flags];
-    const child = this.#child = spawn(process.env.KVNODE, args, { cwd: directory });
-    running.add(child);
-    let log = "";
-    [, this.address, this.route] = await new Promise((resolve, reject) => {
-      child.on("exit", () => reject(new Error(log)));
-      for (const output of [child.stdout, child.stderr]) {
-        output.on("data", (text) => {
-          const match = /HTTP on (\S+), (?:following|routes.* on ([\d.:]+))/.exec(log += text);
-          if (match) resolve(match);
-        });
-      }
-    });
-    for (const handle of [child, child.stdout, child.stderr]) handle.unref();
-    this.url = `http://${this.address}`;
-    await until(async () => (await fetch(`${this.url}/readyz`)).ok);
+    const node = this.#process = new NodeProcess(process.env.KVNODE, args, { cwd: directory });
+    await node.whenReady();
+    Object.assign(this, { address: node.address, route: node.route, url: `http://${node.address}` });
     return this;
   }
 
@@ -69,15 +55,12 @@ export class Node {
   }
 
   signal(name) {
-    this.#child.kill(name);
+    this.#process.signal(name);
   }
 
   async kill() {
     this.url = undefined;
-    this.#child.ref();
-    this.signal("SIGKILL");
-    await once(this.#child, "exit");
-    running.delete(this.#child);
+    await this.#process.kill();
   }
 
   client(options) {

@@ -3,6 +3,7 @@
 import { Client, Entry, UnconfirmedSaveError, type Change, type Lock, type LockHolder } from "kvnode";
 import { bindText, open, type Status } from "kvnode/offline";
 import { inMemory } from "kvnode/offline/memory";
+import { startNode } from "kvnode/testing";
 
 interface Cart {
   pears: number;
@@ -129,3 +130,13 @@ await carts.put("anna", undefined);
 await open({ url: "https://kv.example.com" });
 // @ts-expect-error a view has no entries until they have been read
 void carts.view().getSnapshot().length;
+
+{
+  await using node = await startNode({ write: ["carts"] });
+  const carts = (await (await node.device("anna")).open({ tables: ["carts"] })).table<Cart>("carts");
+  await carts.apply("k", { pears: 1 }, { pears: 2 }, { check: false });
+  // @ts-expect-error a misspelled member
+  await carts.apply("k", null, { paers: 2 });
+  // @ts-expect-error a misspelled option
+  await startNode({ writes: [] });
+}
