@@ -46,6 +46,8 @@ build_javascript() {
 	# Up to here, the package has had to do without its optional peers.
 	cp -r node_modules/{yjs,y-protocols,lib0} "$WORK/app/node_modules"
 	check "JavaScript: the declarations for Yjs" "${TSC[@]}" --strict --skipLibCheck "$WORK/app/yjs-types.test.ts"
+	ln -s "$PWD"/node_modules/{react,react-dom,happy-dom} "$WORK/app/node_modules"
+	check "JavaScript: the declarations for React" "${TSC[@]}" --strict "$WORK/app/react-types.test.ts"
 	install_from_git
 	check_sdk_types
 }
