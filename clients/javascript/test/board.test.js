@@ -27,9 +27,9 @@ test("a row between other people's edits names its cards, and tells a move from 
   ]), ["Changed the note", "Moved “Paint”", "Removed “Print”", "Added a card", "Changed the votes from 3 to 4"]);
 });
 
-/** Returns the service worker's response for a file that it has cached. */
-function loadCachedFile(fetch) {
-  const listeners = {}, scope = "https://app.example.com/", request = { url: `${scope}app.js` };
+/** Returns the service worker's response for a file that it has cached, or undefined if it leaves the request alone. */
+function loadCachedFile(fetch, path = "app.js") {
+  const listeners = {}, scope = "https://app.example.com/", request = { url: scope + path };
   const cache = { match: async () => new Response("cached"), put: (_, response) => response.text() };
   runInNewContext(readFileSync(`${BOARD}/service-worker.js`, "utf8"), {
     AbortController, AbortSignal, clearTimeout, fetch, performance, Response, setTimeout,
@@ -37,8 +37,14 @@ function loadCachedFile(fetch) {
     caches: { open: async () => cache },
     self: { registration: { scope } },
   });
-  return new Promise((respondWith) => listeners.fetch({ request, respondWith }));
+  let response;
+  listeners.fetch({ request, respondWith: (given) => { response = given; } });
+  return response;
 }
+
+test("the service worker leaves a node's requests alone", () => {
+  assert.equal(loadCachedFile(async () => new Response("value"), "v1/tables/code/keys/app.js"), undefined);
+});
 
 test("the service worker answers from its cache if a body breaks off", async () => {
   const broken = new ReadableStream({ pull: (body) => body.error(new Error("cut")) });

@@ -17,6 +17,8 @@ addEventListener("fetch", (/** @type {any} */ event) => {
 
 /** @param {string} url */
 function isOwnFile(url) {
+  // A node may have the page's origin, and a key may end in ".js".
+  if (url.includes("/v1/")) return false;
   return url === scope || url.startsWith(scope) && /^[^?]*\.(js|css)$/.test(url);
 }
 
