@@ -1,5 +1,7 @@
 // The service worker that an application can copy from clients/javascript/examples/service-worker.
 
+/* global caches */
+
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
