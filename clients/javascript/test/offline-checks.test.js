@@ -163,18 +163,16 @@ test("a user whose only right is a record is its holder, or a former one", async
     "orders co/acme/2/": { holders: { "app:anna": "2027-02-01T00:00:00Z", "app:ben": true } },
     "orders co/acme/own/": { holders: { "app:anna": "2027-02-01T00:00:00Z" } },
   };
-  for (const held of [["orders:co/acme/"], [{ role: "write", table: "orders", prefix: "co/acme/" }]]) {
-    const author = authorOf({ name: "app:anna", grants, held });
-    const roleOf = (table, key, isReadable = true) => {
-      return roleInRecord(author, { table, key, isReadable }, async (...record) => copy[record.join(" ")]);
-    };
-    for (const [key, want] of Object.entries({
-      "co/acme/1/": "holder", "co/acme/1/part/7": "holder", "co/acme/3/": "holder", "co/acme/2/": "former",
-      "co/acme/2/part": "former", "co/acme/own/": "", "co/acme/1": "", "co/acme//": "", "co/other/1/": "",
-    })) assert.equal(await roleOf("orders", key), want, key);
-    assert.equal(await roleOf("photos", "co/acme/2/front"), "former");
-    assert.equal(await roleOf("orders", "co/acme/3/", false), "former");
-  }
+  const author = authorOf({ name: "app:anna", grants, held: [{ table: "orders", prefix: "co/acme/", records: 1 }] });
+  const roleOf = (table, key, isReadable = true) => {
+    return roleInRecord(author, { table, key, isReadable }, async (...record) => copy[record.join(" ")]);
+  };
+  for (const [key, want] of Object.entries({
+    "co/acme/1/": "holder", "co/acme/1/part/7": "holder", "co/acme/3/": "holder", "co/acme/2/": "former",
+    "co/acme/2/part": "former", "co/acme/own/": "", "co/acme/1": "", "co/acme//": "", "co/other/1/": "",
+  })) assert.equal(await roleOf("orders", key), want, key);
+  assert.equal(await roleOf("photos", "co/acme/2/front"), "former");
+  assert.equal(await roleOf("orders", "co/acme/3/", false), "former");
 });
 
 test("a late save is also checked as the change that it makes to the key", LIMIT, async (t) => {
@@ -223,7 +221,7 @@ test("a table's default time to live is no chosen expiry", LIMIT, async (t) => {
 
 test("apply merges a change into what the key has, and each call counts", LIMIT, async (t) => {
   const name = await newTable(), { browser, store, table } = await logIn(t, name, root);
-  await table.apply("k", null, { n: 10, title: "a" });
+  await table.save(await table.apply("k", null, { n: 9, title: "a" }), { n: 10, title: "a" });
   await store.sync();
   await admin.table(name).put("k", { n: 20, title: "b" });
   await store.sync();

@@ -14,13 +14,13 @@ import { toKey } from "./wire.js";
 /** @import { Leader } from "./leader.js" */
 /** @import { Key } from "./wire.js" */
 
-/** @typedef {{table: string, prefix: Key}} Keys Its table is a pattern. */
+/** @typedef {{table: string, prefix: Key}} Keys */
 /**
  * @typedef {object} Author
  * @property {string} name
  * @property {boolean} isEndUser
  * @property {string} [claims] They are unknown if a proxy or `fetch` adds an end user's token.
- * @property {Keys[]} writable Those of the ordinary grants.
+ * @property {Keys[]} writable Those of the ordinary grants, whose tables are patterns.
  * @property {Keys[]} held The prefixes whose records she may hold.
  */
 
@@ -37,9 +37,8 @@ export function authorOf({ name = "", end_user: isEndUser = false, grants, held 
   return { name, isEndUser, claims, writable, held: (held ?? []).map(keysOf) };
 }
 
-/** @param {{table: string, prefix?: string} | string} grant */
-function keysOf(grant) {
-  const [table, prefix = ""] = typeof grant === "string" ? grant.split(/:(.*)/s) : [grant.table, grant.prefix];
+/** @param {{table: string, prefix?: string}} grant */
+function keysOf({ table, prefix = "" }) {
   return { table, prefix: toKey(prefix) };
 }
 
@@ -97,9 +96,9 @@ async function roleOf(step, author, table, key) {
 export async function roleInRecord({ name, writable, held }, { table, key, isReadable }, read) {
   if (writable.some((grant) => matches(grant.table, table) && key.startsWith(grant.prefix))) return "";
   // The key may be in a table of --held-with, and its record in another.
-  const records = held.flatMap(({ table: pattern, prefix }) => {
+  const records = held.flatMap(({ table, prefix }) => {
     const segment = key.startsWith(prefix) && /^[^/]+\//.exec(key.slice(prefix.length));
-    return segment ? [{ table: matches(pattern, table) ? table : pattern, key: prefix + segment[0] }] : [];
+    return segment ? [{ table, key: prefix + segment[0] }] : [];
   });
   if (records.length === 0) return "";
   // A former holder reads nothing, so the record has left her copy.

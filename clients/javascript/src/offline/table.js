@@ -267,10 +267,11 @@ export class DeviceTable extends TableHistory {
   async apply(key, base, value, { ttl, check } = {}) {
     const own = toKey(key), expiry = expiryOf(ttl), before = base === null ? null : bytesOf(base);
     const after = value === null ? null : bytesOf(value, before);
-    await this.#transact("sync", async (step) => {
+    return this.#transact("sync", async (step) => {
       const { tableID } = await copyOf(step, this.name, own);
       const seen = { value: before, origin: { tableID, positions: [] } };
-      await this.#write(step, own, after, { expiry, check, seen });
+      const origin = await this.#write(step, own, after, { expiry, check, seen });
+      return savedEntry(step, { table: this.name, key: own, value: after }, origin);
     });
   }
 

@@ -204,9 +204,9 @@
  * @property {<T extends Writable<D> | null>(key: Data, change: (entry: Entry<D>) => T | Promise<T>,
  *   options?: WriteOptions) => Promise<T>} modify
  * @property {(key: Data, value: Writable<D>, options?: WriteOptions) => Promise<void>} put
- * @property {(key: Data, base: Writable<D> | null, value: Writable<D> | null, options?: WriteOptions) => Promise<void>}
- *   apply Merges the change from `base` to `value` into the key, like a save that names no version. Null means absent.
- *   Each call counts.
+ * @property {(key: Data, base: Writable<D> | null, value: Writable<D> | null, options?: WriteOptions) =>
+ *   Promise<Entry<D>>} apply Merges the change from `base` to `value` into the key, like a save that names no version.
+ *   Null means absent. Each call counts.
  * @property {(key: Data, options?: Pick<WriteOptions, "check">) => Promise<void>} delete
  * @property {(from: Data, to: Data) => Promise<void>} move Gives a document a key that does not exist yet. The cluster
  *   deletes the old key only once it has the new one.
