@@ -17,8 +17,8 @@ const PAGE = `<!doctype html><link rel="icon" href="data:,">
 const { publicKey, privateKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
 export const keySet = { keys: [{ ...publicKey.export({ format: "jwk" }), kid: "test", alg: "ES256", use: "sig" }] };
 
-export function signToken(user, { teams = ["all"], seconds = 3600 } = {}) {
-  const claims = { iss: ISSUER, aud: "kvnode", sub: user, teams, exp: Math.floor(Date.now() / 1000) + seconds };
+export function signToken(user, { teams = ["all"], seconds = 3600, claims: more } = {}) {
+  const claims = { iss: ISSUER, aud: "kvnode", sub: user, teams, ...more, exp: Math.floor(Date.now() / 1000) + seconds };
   const signed = [{ alg: "ES256", kid: "test" }, claims].map((part) => Buffer.from(JSON.stringify(part)).toString("base64url")).join(".");
   return `${signed}.${sign("sha256", Buffer.from(signed), { key: privateKey, dsaEncoding: "ieee-p1363" }).toString("base64url")}`;
 }

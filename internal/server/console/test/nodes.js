@@ -77,8 +77,8 @@ export function connect(address, login = {}) {
 }
 
 /** Starts a node or a read replica, and waits until it is ready. */
-export async function startNode(name, flags = [], login = {}) {
-  const [http, route] = await Promise.all([freeAddress(), freeAddress()]);
+export async function startNode(name, flags = [], login = {}, chosenRoute = undefined) {
+  const [http, route] = await Promise.all([freeAddress(), chosenRoute ?? freeAddress()]);
   const memberFlags = flags.includes("--follow") ? [] : ["--route", route, "--ready-wait", "100ms"];
   if (!flags.includes("--follow") && !flags.includes("--data")) memberFlags.push("--storage", "memory");
   const node = { http, route, url: `http://${http}`, client: connect(http, login) };
