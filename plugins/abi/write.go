@@ -25,7 +25,7 @@ const (
 
 // CheckedWrite is what check_write gets besides the value before and after a write, which are the frame's base and its one version.
 type CheckedWrite struct {
-	// User is the writer's name, which is empty in a cluster without users. Role is their role in the key's space, or empty.
+	// User is the writer's name, which is empty in a cluster without users. Role is their role in the key's space or record, or empty.
 	User, Role []byte
 	// Claims is a JSON object with the claims of an end user's token, or empty.
 	Claims    []byte

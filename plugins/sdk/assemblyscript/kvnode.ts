@@ -374,7 +374,7 @@ export class Field {
 // User is who writes.
 export class User {
   constructor(
-    // name is empty in a cluster without users. role is the one in the key's space, or empty.
+    // name is empty in a cluster without users. role is the one in the key's space or record, or empty.
     readonly name: string,
     readonly role: string,
     // claims is a JSON object, or empty.

@@ -19,7 +19,7 @@ struct kv_field {
 struct kv_write {
 	const uint8_t *user; // empty in a cluster without users
 	uint32_t user_len;
-	const uint8_t *role; // the user's role in the key's space, or empty
+	const uint8_t *role; // the user's role in the key's space or record, or empty
 	uint32_t role_len;
 	const uint8_t *claims; // a JSON object, or empty
 	uint32_t claims_len;

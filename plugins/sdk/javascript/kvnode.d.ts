@@ -44,7 +44,7 @@ export interface User {
   /** It is empty in a cluster without users. */
   readonly name: string;
   readonly isEndUser: boolean;
-  /** The role in the key's space, or "". */
+  /** The role in the key's space, "holder" or "former" in its record, or "". */
   readonly role: string;
   /** The claims of an end user's token. */
   readonly claims: { readonly [name: string]: unknown };

@@ -47,7 +47,7 @@ type Write struct {
 
 // User is the writer.
 type User struct {
-	// Name is empty in a cluster without users. Role is the user's role in the key's space, or empty.
+	// Name is empty in a cluster without users. Role is the user's role in the key's space or record, or empty.
 	Name, Role string
 	IsEndUser  bool
 	// Claims is a JSON object with the claims of an end user's token, or empty. See [Claim].

@@ -299,7 +299,7 @@ pub const Field = struct {
 pub const User = struct {
     /// Empty in a cluster without users.
     name: []const u8 = "",
-    /// The role in the key's space, or empty.
+    /// The role in the key's space or record, or empty.
     role: []const u8 = "",
     /// A JSON object, or empty.
     claims: []const u8 = "",

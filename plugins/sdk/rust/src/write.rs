@@ -32,7 +32,7 @@ pub struct Write<'a> {
 pub struct User<'a> {
     /// It is empty in a cluster without users.
     pub name: &'a str,
-    /// The role in the key's space, or empty.
+    /// The role in the key's space or record, or empty.
     pub role: &'a str,
     /// Whether this is an end user.
     pub is_end_user: bool,
