@@ -162,6 +162,9 @@ func (h *Host) Check(ctx context.Context, module []byte, l Limits) (Info, error)
 	if ownrules.NeedsLink(module) {
 		return Info{}, fmt.Errorf("%w: it exports %s, but has no copy of json-merge: build it with `kvnode plugin build`", ErrModule, abi.ExportMergeRules)
 	}
+	if ownrules.DeclaresShape(module) && !ownrules.HasShape(module) { // its documents would silently not be upgraded
+		return Info{}, fmt.Errorf("%w: it exports %s, which needs rules for json-merge, and `kvnode plugin build` of this version", ErrModule, abi.ExportShape)
+	}
 	m, err := h.Load(ctx, module, l)
 	if err != nil {
 		return Info{}, h.explainLoadError(ctx, module, l, err)

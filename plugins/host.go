@@ -99,6 +99,8 @@ type Info struct {
 	Configurable bool
 	// ListsChanges means that the module uses field stamps; see [Module.ListChanges].
 	ListsChanges bool
+	// Shape is that to which the module upgrades documents, or 0; see [Module.Upgrade].
+	Shape int
 }
 
 // NewHost returns a host. It returns ErrConfig for a negative number of workers, and ErrCacheDir,
@@ -199,6 +201,9 @@ func (h *Host) Load(ctx context.Context, module []byte, l Limits) (*Module, erro
 	err = h.build(ctx, m, prepared)
 	if err == nil && jsonMerge != nil {
 		err = h.loadRules(ctx, m, &prepared.Info, jsonMerge)
+	}
+	if err == nil && ownrules.HasShape(module) {
+		err = m.loadShape(ctx, &prepared.Info)
 	}
 	if err == nil {
 		err = h.register(m)

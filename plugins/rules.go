@@ -163,7 +163,7 @@ func (m *Module) resolveByRules(ctx context.Context, in Input, frameBytes uint64
 	if len(in.Versions) > 2 {
 		in.Stamps, in.Edit = nil, 0 // json-merge would ignore them
 	}
-	merged, err := r.mergeRange(ctx, in.Versions)
+	merged, err := r.merge(ctx)
 	v := Verdict{Kind: Set, Value: merged.Value, Overlaps: merged.Overlaps, NumOverlaps: merged.NumOverlaps, Fuel: r.ruleFuel + r.jsonMergeFuel}
 	if trap, ok := errors.AsType[*Trap](err); ok {
 		trap.Fuel += v.Fuel
@@ -181,6 +181,21 @@ func (m *Module) resolveByRules(ctx context.Context, in Input, frameBytes uint64
 	m.peaks.Note(pluginlimits.Output, uint64(len(v.Value)), m.limits.OutputBytes)
 	pluginlimits.Record(ctx, pluginlimits.Call{InputBytes: frameBytes, Fuel: r.ruleFuel})
 	return v, nil
+}
+
+// merge merges all versions, in the plugin's shape if it has one.
+func (r *ruleMerge) merge(ctx context.Context) (ownrules.Result, error) {
+	shape := r.module.info.Shape
+	if shape == 0 {
+		return r.mergeRange(ctx, r.in.Versions)
+	}
+	if err := r.upgradeInput(ctx); err != nil {
+		return ownrules.Result{}, err
+	}
+	merged, err := r.mergeRange(ctx, r.in.Versions)
+	// A rule for "" may leave the member out, and the result would then be upgraded a second time.
+	merged.Value = ownrules.WithShape(merged.Value, shape)
+	return merged, err
 }
 
 // mergeRange merges versions two at a time, in the same order as json-merge does. A nil value is a delete.
@@ -241,6 +256,15 @@ func (r *ruleMerge) decideWithoutRuns(ctx context.Context, p ownrules.Place, pro
 
 // decide implements ownrules.Rule.
 func (r *ruleMerge) decide(ctx context.Context, p ownrules.Place) (ownrules.Result, error) {
+	answer, err := r.ask(ctx, p)
+	if err == nil {
+		ownrules.Record(ctx, p, answer)
+	}
+	return answer, err
+}
+
+// ask returns the plugin's answer for a place, or an error that names the place.
+func (r *ruleMerge) ask(ctx context.Context, p ownrules.Place) (ownrules.Result, error) {
 	v, err := r.call(ctx, &p)
 	r.ruleFuel += v.Fuel
 	if trap, ok := errors.AsType[*Trap](err); ok {
@@ -258,7 +282,6 @@ func (r *ruleMerge) decide(ctx context.Context, p ownrules.Place) (ownrules.Resu
 	case v.Kind == Delete:
 		return answer, ownrules.MergeError(p.Describe() + ": a rule cannot delete its value: return null, or remove it in a rule for the value around it")
 	}
-	ownrules.Record(ctx, p, answer)
 	return answer, nil
 }
 

@@ -52,8 +52,7 @@ func (m *Module) ListChanges(ctx context.Context, e Edit) (Changes, error) {
 		return Changes{}, fmt.Errorf("%w: %w", ErrNotListed, m.configErr)
 	}
 	if m.jsonMerge != nil {
-		e.Config = m.RulesWith(e.Config)
-		return m.jsonMerge.ListChanges(pluginlimits.Unmeasured(ctx), e)
+		return m.listChangesByRules(ctx, e)
 	}
 	in := Input{Key: e.Key, Versions: []Version{{Value: e.Value}}, Base: &Version{Value: e.Base}, Config: e.Config}
 	var frame abi.Frame
@@ -75,6 +74,22 @@ func (m *Module) ListChanges(ctx context.Context, e Edit) (Changes, error) {
 	})
 	changes.separateEdited()
 	return changes, cmp.Or(err, refusal)
+}
+
+// listChangesByRules is ListChanges for a module that is linked with json-merge.
+func (m *Module) listChangesByRules(ctx context.Context, e Edit) (Changes, error) {
+	upgraded, err := m.Upgrade(ctx, e.Key, e.Config, e.Base, e.Value)
+	if err != nil {
+		return Changes{}, err
+	}
+	if upgraded.Failure != "" {
+		return Changes{Fuel: upgraded.Fuel}, fmt.Errorf("%w: %s", ErrNotListed, upgraded.Failure)
+	}
+	e.Base, e.Value = upgraded.Values[0], upgraded.Values[1]
+	e.Config = m.RulesWith(e.Config)
+	changes, err := m.jsonMerge.ListChanges(pluginlimits.Unmeasured(ctx), e)
+	changes.Fuel += upgraded.Fuel
+	return changes, err
 }
 
 // listChanges calls list_changes on a frame of the given size.

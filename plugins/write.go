@@ -1,6 +1,7 @@
 package plugins
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -25,6 +26,32 @@ func (m *Module) CheckWrite(ctx context.Context, w writecheck.Write) (writecheck
 	if m.refusesConfig(w.Config) {
 		return writecheck.Result{Refusal: m.configErr.Error()}, nil // it is an answer, the same on every node
 	}
+	if m.info.Shape > 0 {
+		return m.checkUpgraded(ctx, w)
+	}
+	return m.checkAsGiven(ctx, w)
+}
+
+// checkUpgraded shows the check both values in the plugin's shape. It refuses a write of which one cannot be upgraded, since
+// the check would not find the members that it protects.
+func (m *Module) checkUpgraded(ctx context.Context, w writecheck.Write) (writecheck.Result, error) {
+	upgraded, err := m.Upgrade(ctx, w.Key, w.Config, w.Before, w.After)
+	if err != nil || upgraded.Failure != "" {
+		return writecheck.Result{Refusal: upgraded.Failure, Fuel: upgraded.Fuel}, err
+	}
+	// The value is stored as it was sent, but an upgrade keeps only one of two members with the same name.
+	if isUpgraded := !bytes.Equal(w.After, upgraded.Values[1]); isUpgraded {
+		if name := jsonchanges.Find(w.Before, w.After).Repeated; name != nil {
+			return writecheck.Result{Refusal: refusalOfRepeated(*name), Fuel: upgraded.Fuel}, nil
+		}
+	}
+	w.Before, w.After = upgraded.Values[0], upgraded.Values[1]
+	result, err := m.checkAsGiven(ctx, w)
+	result.Fuel += upgraded.Fuel
+	return result, err
+}
+
+func (m *Module) checkAsGiven(ctx context.Context, w writecheck.Write) (writecheck.Result, error) {
 	if textruns.MayHave(w.Before) || textruns.MayHave(w.After) {
 		prose := textruns.Parse(string(m.RulesWith(w.Config)))
 		w.Before = prose.Strip(w.Before)
@@ -33,7 +60,7 @@ func (m *Module) CheckWrite(ctx context.Context, w writecheck.Write) (writecheck
 	w.Config = m.ownConfig(w.Config)
 	found := jsonchanges.Find(w.Before, w.After)
 	if found.Repeated != nil { // in {"paid":true,"paid":false} a check sees the last member, and SQLite the first
-		return writecheck.Result{Refusal: fmt.Sprintf("an object has the member %.64q twice: give it once", *found.Repeated)}, nil
+		return writecheck.Result{Refusal: refusalOfRepeated(*found.Repeated)}, nil
 	}
 	frame := frameOfWrite(&w, found)
 	size := frame.Size()
@@ -47,6 +74,10 @@ func (m *Module) CheckWrite(ctx context.Context, w writecheck.Write) (writecheck
 		return err
 	})
 	return result, err
+}
+
+func refusalOfRepeated(name string) string {
+	return fmt.Sprintf("an object has the member %.64q twice: give it once", name)
 }
 
 func frameOfWrite(w *writecheck.Write, found jsonchanges.Found) abi.Frame {

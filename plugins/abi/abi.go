@@ -91,6 +91,17 @@
 // place itself. StatusDelete is an error. The calls of one merge share its fuel, and each starts from the state after
 // initialization.
 //
+// # The shape of documents
+//
+// A module with rules may export document_shape, which a host calls once. It returns a number of at least 1. Before a merge,
+// list_changes and check_write, the host upgrades each JSON object whose member "shape" is lower, null or absent. A higher
+// shape, or one that is not a whole number, is an error.
+//
+// An upgrade is a call of handle_conflict as for a rule. The place's rule is [RuleUpgrade], its pointer is empty, and merged
+// is the document, without the runs of typed text. The two versions are empty, and there is no base. StatusKeep leaves the
+// document as it is, and StatusSet replaces it with another object. The host then sets "shape", and does so again in the
+// result of a merge. Upgrades share their fuel with the rules of their merge.
+//
 // # Checking a write
 //
 // A three-way handler may export check_write, which a node calls before it accepts a write. It returns 0 to accept, or a
@@ -170,6 +181,9 @@ const (
 	ExportListChanges = "list_changes"
 	// ExportMergeRules is an optional function (frame i32) -> i32 that returns rules for json-merge.
 	ExportMergeRules = "merge_rules"
+	// ExportShape is an optional function () -> i32 of a module with rules. It returns the shape to which the module
+	// upgrades documents.
+	ExportShape = "document_shape"
 	// ExportCheckWrite is an optional function (frame i32) -> i32. It returns StatusDone, or a negative number to
 	// refuse a write.
 	ExportCheckWrite = "check_write"

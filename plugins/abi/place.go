@@ -9,6 +9,9 @@ const (
 	offPlaceMerged  = 16
 )
 
+// RuleUpgrade is the Rule of a Place that is a whole document of an earlier shape. No path is spelled like it.
+const RuleUpgrade = "upgrade"
+
 // Place is one value of a JSON document that both sides have changed, and whose path has the rule "own".
 type Place struct {
 	// Rule is the path as merge_rules has it, such as /lines/*/price.

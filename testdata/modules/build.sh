@@ -13,7 +13,7 @@ for wat in *.wat; do
 	wat2wasm --no-check "$wat" -o "${wat%.wat}.wasm"
 done
 ../../plugins/sdk/c/build.sh named.c named.wasm
-for name in rules checks greedy; do
+for name in rules checks greedy shapes; do
 	../../plugins/sdk/c/build.sh "../../internal/dev/test/rulesplugin/testdata/$name.c" "../../internal/dev/test/rulesplugin/testdata/$name.wasm"
 done
 export KVNODE_STRIP=1

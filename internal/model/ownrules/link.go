@@ -13,12 +13,24 @@ const (
 	// handler, and never run its rules on whole documents.
 	versionExport       = "kv_abi_version"
 	linkedVersionExport = "kv_own_version"
+	// A module with a shape has it under a third name, for which version 0.4.0 refuses the module. Its pages and devices
+	// would otherwise merge documents without upgrading them.
+	shapeExport         = "document_shape"
+	shapedVersionExport = "kv_doc_version"
 )
 
 // IsLinked reports whether a module has a copy of json-merge.
 func IsLinked(module []byte) bool {
 	_, ok := wasmsection.FindCustom(module, sectionName)
 	return ok
+}
+
+// DeclaresShape reports whether a module exports the shape of its documents, whether or not it is linked.
+func DeclaresShape(module []byte) bool { return wasmsection.FindExport(module, shapeExport) != nil }
+
+// HasShape reports whether a module was linked as one that upgrades documents.
+func HasShape(module []byte) bool {
+	return wasmsection.FindExport(module, shapedVersionExport) != nil && IsLinked(module)
 }
 
 // Merger returns a module's copy of json-merge, or the module itself if it has none.
@@ -40,7 +52,11 @@ func Link(module, jsonMerge []byte) []byte {
 		return module
 	}
 	module = slices.Clone(module)
-	copy(wasmsection.FindExport(module, versionExport), linkedVersionExport)
+	name := linkedVersionExport
+	if DeclaresShape(module) {
+		name = shapedVersionExport
+	}
+	copy(wasmsection.FindExport(module, versionExport), name)
 	return wasmsection.AppendCustom(module, sectionName, jsonMerge)
 }
 
@@ -51,6 +67,8 @@ func Split(module []byte) (plugin, jsonMerge []byte) {
 		return module, nil
 	}
 	plugin = slices.Concat(module[:s.Start], module[s.End:])
-	copy(wasmsection.FindExport(plugin, linkedVersionExport), versionExport)
+	for _, name := range []string{linkedVersionExport, shapedVersionExport} {
+		copy(wasmsection.FindExport(plugin, name), versionExport)
+	}
 	return plugin, s.Content
 }

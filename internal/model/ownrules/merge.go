@@ -14,7 +14,9 @@
 // A derived field needs no further step. If it must be computed, json-merge writes an object with its inputs in place of
 // its value, and lists that as a place. The plugin gets the object as the merged value, and its answer replaces it.
 //
-// This package runs no module: package plugins does, and the JavaScript client repeats step 2 for browsers.
+// A plugin with a shape first upgrades the base and the versions (shape.go).
+//
+// This package runs no module: package plugins does, and the JavaScript client repeats these steps for browsers.
 package ownrules
 
 import (
@@ -67,6 +69,9 @@ type Rule func(Place) (Result, error)
 
 // Describe names the place in a message.
 func (p *Place) Describe() string {
+	if string(p.Rule) == upgradeRule {
+		return "the upgrade of a document"
+	}
 	if string(p.Rule) == string(p.Pointer) {
 		return fmt.Sprintf("the rule for %.200q", p.Rule)
 	}

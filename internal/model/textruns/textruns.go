@@ -81,7 +81,7 @@ func MayHave(text []byte) bool {
 }
 
 // Strip is [Rules.Strip] for any string, whatever its rule. It is for what outlasts a change of the rules, such as
-// a history or an index, and never for a check.
+// a history, an index or a document of an earlier shape. Other values must not lose more than their runs before a check.
 func Strip(value []byte) []byte { return Rules{isAny: true}.Strip(value) }
 
 // Strip returns a value without its runs. That is the value itself if it has none, or is not JSON.
@@ -140,11 +140,18 @@ func (r Rules) textOf(o *object, m member) (text member, isRuns bool) {
 }
 
 // Restore gives the strings of a value the runs that they have in an earlier one, as far as their texts are the same.
-func (r Rules) Restore(value, earlier []byte) []byte {
-	if !r.mayApplyTo(earlier) {
+func (r Rules) Restore(value, earlier []byte) []byte { return r.restore(value, earlier, r) }
+
+// RestoreMoved is the inverse of the function [Strip]. The strings may have had other places, and so other rules.
+func (r Rules) RestoreMoved(value, earlier []byte) []byte {
+	return r.restore(value, earlier, Rules{isAny: true})
+}
+
+func (r Rules) restore(value, earlier []byte, earlierRules Rules) []byte {
+	if !earlierRules.mayApplyTo(earlier) {
 		return value
 	}
-	runsByText := r.runsByText(earlier)
+	runsByText := earlierRules.runsByText(earlier)
 	var insertions []replacement
 	r.eachObject(value, func(o *object) {
 		for _, m := range o.members {
