@@ -215,6 +215,9 @@
   (func $produce (param $function i64) (param $frame i32) (result i32)
     (i32.shr_s (call $decide (local.get $function) (local.get $frame)) (i32.const 1)))
 
+  ;; Likewise, unless the plugin exports shape.
+  (func (export "document_shape") (result i32) (i32.const @SHAPE@))
+
   ;; Likewise, unless the plugin exports threeWay. It is never called.
   (func (export "merge_three_way"))
 

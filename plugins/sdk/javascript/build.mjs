@@ -15,15 +15,17 @@ const sdk = dirname(fileURLToPath(import.meta.url));
 const inlined = (...files) =>
   files.map((file) => readFileSync(join(sdk, file), "utf8").replace(/^import .*/gm, "")).join("");
 
+const UPGRADING_PLUGIN = "{ ...plugin, default: plugin.default.withUpgrade(plugin.upgrade) }";
+
 // mainModule imports the SDK first, so that its globals are there while the plugin and its libraries are evaluated.
 // A stack trace has room for the deepest calls, since the author's frame may lie below many of a library.
-const mainModule = ({ files, positions }, checksWrites) => `
+const mainModule = ({ files, positions }, { checkWrite: checksWrites, upgrade }) => `
 import { serve } from "kvnode";
 import * as plugin from "handler";
 ${inlined("locate.js", ...(checksWrites ? ["json.js", "write.js"] : []))}
 const table = { files: ${JSON.stringify(files)}, positions: new Int32Array([${positions}]) };
 Error.stackTraceLimit = 48;
-globalThis.__kvnode = serve(plugin, (stack) => locate(table, stack)${checksWrites ? ", writeChecker" : ""});`;
+globalThis.__kvnode = serve(${upgrade ? UPGRADING_PLUGIN : "plugin"}, (stack) => locate(table, stack)${checksWrites ? ", writeChecker" : ""});`;
 
 // What the node needs of every merged module. The engine exports 450 functions more.
 const exported = ["memory", "kv_abi_version", "kv_alloc", "handle_conflict", "_initialize"];
@@ -72,8 +74,9 @@ async function compile({ code, supplies }) {
 const segment = (name, bytes) => ({ [name]: escaped(bytes), [name + "_BYTES"]: bytes.length });
 
 function adapter({ table, plugin, sdkBytes, handlerBytes }) {
-  const main = mainModule(table, plugin.checkWrite !== undefined);
-  const fields = { ...names(main), ...segment("SDK", sdkBytes), ...segment("HANDLER", handlerBytes) };
+  const main = mainModule(table, plugin);
+  const segments = { ...segment("SDK", sdkBytes), ...segment("HANDLER", handlerBytes) };
+  const fields = { ...names(main), ...segments, SHAPE: plugin.shape ?? 0 };
   const [frame, parser] = ["adapter.wat", "parse.wat"].map((file) => readFileSync(join(sdk, file), "utf8"));
   return frame.replace("@PARSER@", () => parser).replace(/@(\w+)@/g, (_, name) => {
     if (!(name in fields)) throw new Error(`adapter.wat: nobody fills @${name}@`);
@@ -206,6 +209,21 @@ function optionalExports(plugin, file) {
   return functions;
 }
 
+/**
+ * shapeExports is optionalExports for shape and upgrade.
+ * @param {Record<string, any>} plugin
+ * @param {string} file
+ */
+function shapeExports({ shape, upgrade, default: handler }, file) {
+  if (shape === undefined && upgrade === undefined) return [];
+  if (!Number.isInteger(shape) || shape < 1 || shape >= 2 ** 31) {
+    refuse(`the export shape of ${file} must be a whole number from 1, as in "export const shape = 2"`);
+  }
+  if (typeof upgrade !== "function") refuse(`${file} exports shape, so it must also export the function upgrade`);
+  if (!handler?.withUpgrade) refuse(`upgrade needs rules: add "export default jsonMerge({})" to ${file}`);
+  return ["document_shape"];
+}
+
 const [handlerFile, out] = process.argv.slice(2);
 if (out === undefined || process.argv.length > 4) {
   console.error("usage: node build.mjs SOURCE OUT.wasm");
@@ -213,5 +231,5 @@ if (out === undefined || process.argv.length > 4) {
 }
 // What node refuses, the engine refuses as well, and node says where.
 const bundled = await bundle(handlerFile).then((b) => ({ ...b, supplies: suppliesFor(b.code) })).catch(exitWith);
-const functions = optionalExports(bundled.plugin, basename(handlerFile));
+const functions = [shapeExports, optionalExports].flatMap((find) => find(bundled.plugin, basename(handlerFile)));
 build({ ...bundled, ...await compile(bundled) }, functions, out);

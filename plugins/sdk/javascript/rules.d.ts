@@ -10,6 +10,12 @@ export type { User, Write, WriteCheck } from "./kvnode.js";
  */
 export declare function jsonMerge<T = any>(rules: Rules<T>): Handler;
 
+/**
+ * The type of a plugin's export `upgrade`, which goes with `export const shape = 2`. It converts a document of any
+ * earlier shape. The member `shape` says which, and is set afterwards. An exception leaves the key unresolved.
+ */
+export type Upgrade<T = any, Earlier = any> = (document: Earlier) => Omit<T, "shape">;
+
 /** Rules by JSON Pointer. `*` matches any member or element, and "" is the whole document. */
 export type Rules<T> = unknown extends T
   ? { [path: string]: Rule<any> }

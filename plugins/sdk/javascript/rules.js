@@ -26,7 +26,21 @@ export function jsonMerge(rules) {
     if (rule instanceof Derived) return derive(rule, new Place(c, place));
     return rule ? decide(rule, new Place(c, place)) : c.fail(`the rule for "${place.rule}" is not a function`);
   }
-  return Object.assign(handler, { mergeRules });
+  /** build.mjs calls this with the plugin's export. @param {(document: any) => unknown} upgrade */
+  function withUpgrade(upgrade) {
+    const upgrading = (c) => (c.place?.rule === "upgrade" ? convert(upgrade, c) : handler(c));
+    return Object.assign(upgrading, { mergeRules });
+  }
+  return Object.assign(handler, { mergeRules, withUpgrade });
+}
+
+/** @param {(document: any) => unknown} upgrade @param {Conflict} c */
+function convert(upgrade, c) {
+  const { value, text } = parse(c.place.mergedText()), result = upgrade(value);
+  if (result === undefined) return c.fail("upgrade returned nothing: return the document");
+  if (result instanceof Promise) return c.fail("upgrade returned a Promise: it cannot be async");
+  const converted = encode(result, [text]);
+  return converted[0] === "{" ? c.set(converted) : c.fail("upgrade must return an object");
 }
 
 /** @param {readonly string[]} inputs @param {(inputs: any, place: Place) => unknown} compute */

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { derived, jsonMerge } from "./rules.js";
-import { conflict, judge, runCheck, runListChanges, runRule } from "./testing.mjs";
+import { conflict, judge, runCheck, runListChanges, runRule, runUpgrade } from "./testing.mjs";
 
 const run = (rule, place) => runRule(jsonMerge({ "": rule }), "", { older: "not JSON", newer: "not JSON", ...place });
 const edited = (merged, edit) => run((place) => edit(place.merged), { merged }).text;
@@ -115,4 +115,18 @@ test("a handler finds the stamp of a listed change", () => {
   const stamped = conflict({ versions: [{}, {}], base: {}, stamps: [{ ...change, time: 7 }], edit: 1 });
   assert.equal(judge(handler)(stamped).message, "7 undefined 1");
   assert.throws(() => runListChanges(() => [{ place: "1", value: "2" }], { base: "", value: "" }), /needs hashes/);
+});
+
+test("an upgrade keeps the order of members, and the digits of numbers", () => {
+  const upgraded = (upgrade, document) => runUpgrade({ default: jsonMerge({}), shape: 2, upgrade }, document);
+  const rename = ({ client, ...order }) => ({ ...order, customer: client });
+  const { text, value } = upgraded(rename, '{"z":19.90,"client":{"id":9007199254740993},"a":[ 1.0 ]}');
+  assert.equal(text, '{"z":19.90,"a":[ 1.0 ],"customer":{"id":9007199254740993}}');
+  assert.equal(value.shape, 2);
+  assert.equal(upgraded(rename, '{ "z": 1 }').text, '{ "z": 1 }');
+  const mistakes = [
+    [() => {}, /returned nothing/], [async (order) => order, /cannot be async/], [() => [], /must return an object/],
+    [() => null, /must return an object/], [({ n }) => ({ n: Number(n) }), /NaN at \/n/], [({ a }) => a.b, /TypeError/],
+  ];
+  for (const [upgrade, message] of mistakes) assert.throws(() => upgraded(upgrade, '{"n":"x"}'), message);
 });

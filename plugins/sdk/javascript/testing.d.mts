@@ -122,6 +122,11 @@ export declare function runRule(
   handler: Handler, path: string, place: PlaceFixture,
 ): { value: unknown; text: string; isOffered: boolean; overlaps: string[] };
 
+/** Runs a plugin's upgrade, and throws its error. text is the result before a node sets its member `shape`. */
+export declare function runUpgrade(
+  plugin: { default: Handler; shape: number; upgrade: (document: any) => object }, document: PlaceFixture["newer"],
+): { value: unknown; text: string };
+
 /** Returns why a check refuses a write, or undefined if it accepts it. */
 export declare function runCheck(checkWrite: WriteCheck, write: WriteFixture): string | undefined;
 

@@ -237,6 +237,12 @@ export function runRule(handler, path, { older, newer, base, merged = newer, poi
   return { value: JSON.parse(text), text, isOffered: v.verdict === "keep", overlaps: v.overlaps ?? [] };
 }
 
+/** @type {typeof import("./testing.mjs").runUpgrade} */
+export function runUpgrade({ default: handler, shape, upgrade }, document) {
+  const { value, text } = runRule(handler.withUpgrade(upgrade), "upgrade", { pointer: "", merged: document });
+  return { value: { ...value, shape }, text };
+}
+
 /** @type {typeof import("./testing.mjs").runCheck} */
 export function runCheck(checkWrite, { key, config, before, after, user = {}, now = Date.now(), expires }) {
   const versions = [{ value: after, deleted: after === undefined, expires, time: 0, origin: 0 }];
