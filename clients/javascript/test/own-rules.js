@@ -20,8 +20,8 @@ export const OWN_EVERYWHERE = Object.fromEntries([0, 1, 2, 3, 4, 5].map((depth) 
 export const BUILT_IN_RULES = { "/t": "prose", "/*/s": "sum", "/w": "newest", "/m": "manual", "/o/é": "delete-wins" };
 
 /** Returns the test plugin as a compiler makes it. @param root The repository's folder. */
-export function unlinkedPlugin(rules, root = ".", file = "rules.wasm") {
-  const module = readFileSync(join(root, "internal/dev/test/rulesplugin/testdata", file));
+export function unlinkedPlugin(rules, root = ".", name = "rules") {
+  const module = readFileSync(join(root, `internal/dev/test/rulesplugin/testdata/${name}.wasm`));
   const at = module.indexOf('{"/overwritten":"own"}');
   module.fill(" ", at, at + 512).write(JSON.stringify(rules), at);
   return module;
@@ -39,12 +39,17 @@ export function greedyPlugin(root = ".") {
 
 /** Returns the plugin with a check of writes; see checks.c. */
 export function checkingPlugin(rules) {
-  return linked(unlinkedPlugin(rules, ".", "checks.wasm"));
+  return linked(unlinkedPlugin(rules, ".", "checks"));
 }
 
-export function linked(module, root = ".") {
+/** Returns the plugin with the shape 2; see rulesplugin.Shaped. */
+export function shapedPlugin(rules, root = ".") {
+  return linked(unlinkedPlugin(rules, root, "shapes"), root, "kv_doc_version");
+}
+
+export function linked(module, root, versionExport = "kv_own_version") {
   const name = "kvnode.json-merge";
-  module.write("kv_own_version", module.indexOf("kv_abi_version"));
+  module.write(versionExport, module.indexOf("kv_abi_version"));
   const jsonMerge = readFileSync(join(root, "plugins/examples/jsonmerge/jsonmerge.wasm"));
   const size = 1 + name.length + jsonMerge.length;
   const header = Buffer.of(0, size & 127 | 128, size >> 7 & 127 | 128, size >> 14, name.length);

@@ -54,7 +54,7 @@ export function applyRules(offer, rule) {
   return { value, overlaps, numOverlaps: offered.numOverlaps + added.numOverlaps };
 }
 
-/** @param {Place} place */
+/** @param {Pick<Place, "pointer">} place */
 export function pointerOf({ pointer }) {
   return decoder.decode(pointer);
 }

@@ -1,15 +1,17 @@
 // Runs a plugin that has rules of its own, as plugins/rules.go does in a node. The plugin contains a copy of
 // json-merge, which merges the documents and lists the places for the rules. own-places.js puts their answers in.
+// If the plugin has a shape, own-shapes.js first upgrades the documents, for which the plugin is called as for a rule.
 //
 // The rules of one merge share a budget of fuel. If the module is not metered, they share a time limit instead, which
 // can only be checked between two calls.
 
-import { toText } from "../encoding.js";
+import { toBytes, toText } from "../encoding.js";
 import { withoutRuns } from "./editing/rule-values.js";
 import { resettingGuests } from "./guest-reset.js";
 import { Guest, Status } from "./guest.js";
 import { Budget, descriptionOf } from "./handler-limits.js";
 import { applyRules, MergeError, pointerOf } from "./own-places.js";
+import { upgrade, withShape } from "./own-shapes.js";
 import { isSameDocument } from "./same-document.js";
 import { isEqual } from "./wire.js";
 
@@ -17,6 +19,7 @@ import { isEqual } from "./wire.js";
 /** @import { Conflict, Output } from "./guest.js" */
 /** @import { Limits } from "./handler-limits.js" */
 /** @import { Place, Result } from "./own-places.js" */
+/** @import { Bytes } from "./wire.js" */
 
 /**
  * Choices has the places at which a rule has preferred one side's change: it has reported an overlap, or has gone by
@@ -28,6 +31,9 @@ import { isEqual } from "./wire.js";
 
 const SECTION = "kvnode.json-merge";
 const MAX_RULES_MS = 2000;
+const EMPTY = new Uint8Array();
+/** The place of a call that upgrades a whole document. */
+const UPGRADE = { rule: toBytes("upgrade"), pointer: EMPTY, older: EMPTY, newer: EMPTY, base: EMPTY };
 
 /**
  * Reports whether a module has rules, so that it must never get whole documents.
@@ -35,6 +41,18 @@ const MAX_RULES_MS = 2000;
  */
 export function hasOwnRules(module) {
   return WebAssembly.Module.exports(module).some(({ name }) => name === "merge_rules");
+}
+
+/**
+ * Brings a document to the shape of a plugin, as a node does before a check. It returns the same bytes if the plugin
+ * has no shape, if they already have it, or if they are not a JSON object.
+ * It throws a MergeError where a node would refuse the write, and another error for a trap.
+ * @param {OwnRules} plugin
+ * @param {Bytes} document
+ * @param {Pick<Conflict, "key" | "config"> & {limits?: Limits}} table
+ */
+export function upgradeDocument(plugin, document, { key, config, limits }) {
+  return plugin.upgraded({ key, config, limits, base: null, older: null, newer: document }).newer;
 }
 
 /** OwnRules is a plugin together with its copy of json-merge. */
@@ -63,8 +81,10 @@ export class OwnRules {
     this.#declaredLimits = declaredLimits;
     this.#jsonMerge = jsonMerge;
     this.#withGuest = withGuest;
-    /** Linking has renamed the export, because the plugin is not a whole handler. */
-    this.abiVersion = withGuest(({ exports }) => exports.kv_own_version?.());
+    /** Linking has renamed the export, so that a client which cannot run the plugin does not load it. */
+    this.abiVersion = withGuest(({ exports }) => (exports.kv_own_version ?? exports.kv_doc_version)?.());
+    /** @type {number} The shape to which the plugin upgrades documents, or 0. */
+    this.shape = withGuest(({ exports }) => exports.kv_doc_version ? exports.document_shape() : 0);
     /** A plugin that takes no configuration of its own leaves the table's to json-merge. */
     this.takesTableRules = withGuest(({ exports }) => !("check_config" in exports));
     /** The plugin's configuration of json-merge. */
@@ -94,25 +114,61 @@ export class OwnRules {
    * @returns {Output | undefined}
    */
   resolve(conflict, choices) {
-    const config = this.rulesWith(conflict.config), offer = new Guest(this.#jsonMerge).resolve({ ...conflict, config });
-    if (offer.status === Status.DELETE) return offer;
-    if (offer.status !== Status.SET || !offer.value) return undefined;
-    const deadline = this.#declaredLimits ? Infinity : performance.now() + MAX_RULES_MS;
-    const newMerge = () => ({ ...conflict, budget: new Budget(conflict.limits ?? this.#declaredLimits, conflict) });
-    const asGiven = newMerge(), swapped = newMerge();
     try {
-      const result = applyRules({ ...offer, value: offer.value }, (listed, offered) => {
-        if (performance.now() > deadline) throw new RangeError(`the rules of one merge take over ${MAX_RULES_MS} ms`);
-        const { place, merged, restore } = withoutRuns(listed, offered, config);
-        const answer = this.#decide(asGiven, place, merged);
-        if (choices && answer) this.#noteChoice(choices, swapped, place, merged, answer);
-        return answer && { ...answer, value: restore(answer.value) };
-      });
-      return { status: Status.SET, ...result };
+      return this.#merge(conflict, choices);
     } catch (error) {
       if (error instanceof MergeError) return undefined;
       throw error;
     }
+  }
+
+  /**
+   * Returns a conflict whose documents have the plugin's shape, with the fuel that is left for its rules.
+   * @param {Conflict & {limits?: Limits}} conflict
+   * @returns {Merge}
+   */
+  upgraded(conflict) {
+    const merge = this.#withBudget(conflict);
+    if (this.shape === 0) return merge;
+    const rules = this.rulesWith(conflict.config);
+    const convert = (/** @type {Uint8Array} */ document) => {
+      const { status, value } = this.#call(merge, UPGRADE, document);
+      if (status !== Status.KEEP && !value) throw new MergeError("the upgrade of a document has failed");
+      return value ?? undefined;
+    };
+    const [base, older, newer] = [merge.base, merge.older, merge.newer].map((one) =>
+      upgrade(one, this.shape, rules, convert));
+    return { ...merge, base, older, newer };
+  }
+
+  /**
+   * @param {Conflict & {limits?: Limits}} conflict
+   * @returns {Merge}
+   */
+  #withBudget(conflict) {
+    return { ...conflict, budget: new Budget(conflict.limits ?? this.#declaredLimits, conflict) };
+  }
+
+  /**
+   * @param {Conflict & {limits?: Limits}} conflict
+   * @param {Choices} [choices]
+   * @returns {Output | undefined}
+   */
+  #merge(conflict, choices) {
+    const asGiven = this.upgraded(conflict), swapped = this.#withBudget(conflict);
+    const config = this.rulesWith(conflict.config), offer = new Guest(this.#jsonMerge).resolve({ ...asGiven, config });
+    if (offer.status === Status.DELETE) return offer;
+    if (offer.status !== Status.SET || !offer.value) return undefined;
+    const deadline = this.#declaredLimits ? Infinity : performance.now() + MAX_RULES_MS;
+    const result = applyRules({ ...offer, value: offer.value }, (listed, offered) => {
+      if (performance.now() > deadline) throw new RangeError(`the rules of one merge take over ${MAX_RULES_MS} ms`);
+      const { place, merged, restore } = withoutRuns(listed, offered, config);
+      const answer = this.#decide(asGiven, place, merged);
+      if (choices && answer) this.#noteChoice(choices, swapped, place, merged, answer);
+      return answer && { ...answer, value: restore(answer.value) };
+    });
+    // A rule for "" may leave the member out, and the result would then be upgraded a second time.
+    return { status: Status.SET, ...result, value: this.shape ? withShape(result.value, this.shape) : result.value };
   }
 
   /**
@@ -151,7 +207,7 @@ export class OwnRules {
 
   /**
    * @param {Merge} conflict
-   * @param {Place} place
+   * @param {Pick<Place, "rule" | "pointer" | "older" | "newer" | "base">} place
    * @param {Uint8Array} merged
    */
   #call({ key, config, budget }, place, merged) {
@@ -162,7 +218,8 @@ export class OwnRules {
       return this.#withGuest((guest) => budget.resolve(guest, input));
     } catch (cause) {
       const message = cause instanceof Error ? cause.message : cause;
-      throw new Error(`${message}, in the rule for "${toText(rule)}", at "${pointerOf(place)}"`, { cause });
+      const where = `the rule for "${toText(rule)}", at "${pointerOf(place)}"`;
+      throw new Error(`${message}, in ${place === UPGRADE ? "the upgrade of a document" : where}`, { cause });
     }
   }
 }
