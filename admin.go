@@ -175,6 +175,11 @@ func (n *Node) Rollback(ctx context.Context, table string) (Handler, error) {
 	return partsOf(n).Rollback(ctx, table)
 }
 
+// ForceRollback is Rollback even to a module of a lower shape; see [kv.Activation].
+func (n *Node) ForceRollback(ctx context.Context, table string) (Handler, error) {
+	return partsOf(n).ForceRollback(ctx, table)
+}
+
 // Disable switches off an eventual table's handler until the next Activate or Rollback. Meanwhile
 // readers see the latest sibling of each conflict. That would hide edits in a three-way table, so the error
 // there is ErrBadOption, unless the table has no siblings and its plugin checks writes, which then stop.

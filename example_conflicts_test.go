@@ -161,6 +161,16 @@ func ExampleNode_Rollback() {
 	// Output: union
 }
 
+func ExampleNode_ForceRollback() {
+	ctx, node, done := withConflict() // anna has both apples and plums
+	defer done()
+
+	must(node.Activate(ctx, "carts", "set-union"))
+	must(node.Activate(ctx, "carts", "counter"))
+	fmt.Println(must(node.ForceRollback(ctx, "carts")).Plugin) // even if it upgrades documents to a lower shape
+	// Output: set-union
+}
+
 func ExampleNode_Disable() {
 	ctx, node, done := withConflict() // anna has both apples and plums
 	defer done()

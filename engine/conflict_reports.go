@@ -12,6 +12,7 @@ import (
 	"github.com/kvnode/kvnode/internal/base/format/fieldstamp"
 	"github.com/kvnode/kvnode/internal/features/reports"
 	"github.com/kvnode/kvnode/internal/model/overlap"
+	"github.com/kvnode/kvnode/internal/model/ownrules"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -187,6 +188,9 @@ func (r *reporter) listChanges(ctx context.Context, handler StampHandler, edits 
 		if e.Before == nil || e.After == nil { // the whole key was created or deleted
 			continue
 		}
+		if shape := shapeOfLoaded(r.loaded); shape > 0 { // these small documents are parts of upgraded ones
+			e.Before, e.After = ownrules.WithShape(e.Before, shape), ownrules.WithShape(e.After, shape)
+		}
 		listed, _, err := handler.ListChanges(ctx, r.job.key, e.Before, e.After)
 		if err != nil && !errors.Is(err, fieldstamp.ErrNotListed) {
 			return nil, err
@@ -261,6 +265,12 @@ func (j Job) reportsOfCall(ctx context.Context, loaded LoadedHandler, v view) []
 	}
 	call := kv.MergeCall{Versions: publicVersions(j.versions), Verdict: v.verdict, Value: v.value, Overlaps: v.overlaps.places, NumOverlaps: v.overlaps.count}
 	call.Base, call.New = j.public()
+	for i := range call.Versions {
+		upgradeValues(ctx, loaded, j.key, &call.Versions[i].Value)
+	}
+	if call.Base != nil {
+		upgradeValues(ctx, loaded, j.key, &call.Base.Value)
+	}
 	r := newReporter(j, loaded)
 	_ = r.add(ctx, []kv.MergeCall{call}, merge.Stamps{}) // such siblings have no stamps, so it calls no handler
 	return r.rows

@@ -231,6 +231,9 @@ func (r *planRun) call(ctx context.Context, older, newer, base merge.Version, st
 	if stamps.Undo != 0 && err == nil {
 		verdict, err = r.maybeSkipUndo(ctx, &c, verdict)
 	}
+	if verdict.NumOverlaps > 0 {
+		upgradeValues(ctx, r.loaded, r.key, &c.base.Value, &c.versions[0].Value, &c.versions[1].Value)
+	}
 	if err := r.record(c, verdict, err); err != nil {
 		return merge.Value{}, err
 	}

@@ -249,7 +249,7 @@ func (e *Engine) runAsMerger(job Job) {
 
 func (e *Engine) shadow(f ShadowConflict) {
 	v, err := e.shared.runCounted(e.ctx, f.Job)
-	e.post(shadowFinished{job: f.Job, live: f.live, view: v, err: err})
+	e.post(shadowFinished{job: f.Job, live: e.shared.loader.liveInShapeOf(e.ctx, f, v), view: v, err: err})
 }
 
 func (e *Engine) prepare() {

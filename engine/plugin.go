@@ -146,7 +146,7 @@ func (e *Engine) installAfter(
 	if err != nil {
 		return kv.PluginInfo{}, err
 	}
-	if err := e.shared.checkImports(info.Imports); err != nil {
+	if err := cmp.Or(e.shared.checkImports(info.Imports), e.shared.checkShapeSupport(ownrules.HasShape(module))); err != nil {
 		return kv.PluginInfo{}, err
 	}
 	own, _ := e.shared.builtinOf(name, rec.SHA256)
@@ -618,6 +618,7 @@ type moduleSections struct {
 	takesTableRules bool
 	listsChanges    bool
 	mergesRuns      bool
+	hasShape        bool
 	// obeysRemovals says that the module, or its copy of json-merge, knows kv.RemovalsWin.
 	obeysRemovals bool
 }
@@ -639,6 +640,7 @@ func (l *loader) sectionsOf(sha string) moduleSections {
 	sections.listsChanges = sections.hasRules || wasmsection.FindExport(module, "list_changes") != nil
 	sections.obeysRemovals = wasmsection.FindExport(ownrules.Merger(module), "merge_removals") != nil
 	sections.mergesRuns = mergesRuns(module)
+	sections.hasShape = ownrules.HasShape(module)
 	active := l.store.activeHandlers()
 	l.mu.Lock()
 	defer l.mu.Unlock()

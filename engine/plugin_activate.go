@@ -70,7 +70,7 @@ func (e *Engine) activate(ctx context.Context, table, plugin string, a kv.Activa
 		return e.startShadow(ctx, t, next)
 	}
 	next.Merge = e.shared.modeFor(t.options, p, current, a.Merge)
-	rec, err := e.decideHandlerSettling(ctx, t, func(before catalogue.Handlers, _ bool) (catalogue.Handlers, error) {
+	rec, err := e.decideModule(ctx, t, a.Force, func(before catalogue.Handlers) (catalogue.Handlers, error) {
 		return before.Then(next), nil
 	})
 	if err != nil {
@@ -132,14 +132,23 @@ func (e *Engine) changeHandler(ctx context.Context, t *table, decide func(catalo
 // Rollback reactivates a table's previous handler, merge mode and configuration, with the limits that its
 // module has now. Each further call goes back one more. A handler that an operator disabled counts as
 // the previous one. Modules that are no longer installed are skipped. Errors: ErrNoTable, ErrNoEarlier,
-// ErrNotReady.
+// ErrNotReady, and ErrBadOption for a module of a lower shape.
 func (e *Engine) Rollback(ctx context.Context, table string) (kv.Handler, error) {
+	return e.rollBack(ctx, table, false)
+}
+
+// ForceRollback is Rollback even to a lower shape; see [kv.Activation.Force].
+func (e *Engine) ForceRollback(ctx context.Context, table string) (kv.Handler, error) {
+	return e.rollBack(ctx, table, true)
+}
+
+func (e *Engine) rollBack(ctx context.Context, table string, force bool) (kv.Handler, error) {
 	t, err := e.readable(ctx, table)
 	if err != nil {
 		return kv.Handler{}, err
 	}
 	installed, needs := e.shared.store.plugins(), e.shared.presentNeeds(t)
-	rec, err := e.decideHandlerSettling(ctx, t, func(before catalogue.Handlers, _ bool) (catalogue.Handlers, error) {
+	rec, err := e.decideModule(ctx, t, force, func(before catalogue.Handlers) (catalogue.Handlers, error) {
 		after, err := before.Back(e.shared.unixMilli(), installed)
 		if own, _ := e.shared.builtinOf(after.Active.Plugin, after.Active.SHA256); own.ThreeWay && after.Active.Merge == "" {
 			after.Active.Merge = kv.MergeSiblings // so that upgradeBuiltin leaves it

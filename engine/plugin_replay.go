@@ -201,6 +201,9 @@ func replayEach(ctx context.Context, loaded LoadedHandler, conflicts []kv.Confli
 			After:  kv.Outcome{State: again.state, Verdict: again.verdict, Value: again.value, Reason: again.reason},
 		}
 		r.Changed = r.Before.Verdict != "" && again.state != kv.Unavailable && !isHypothetical(r.Before, again) && !endsAs(r.Before, r.After)
+		if r.Changed && r.Before.State == r.After.State {
+			r.Changed = !isOnlyUpgraded(ctx, handler, entry.Key, r.After.Value, r.Before.Value)
+		}
 		out = append(out, r)
 	}
 	return out, nil

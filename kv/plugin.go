@@ -78,6 +78,9 @@ type Activation struct {
 	Config *string
 	// Shadow makes the module the table's shadow, as Store.ActivateShadow does.
 	Shadow bool
+	// Force allows a module that upgrades documents to a lower shape than the active one does, or to none. Late edits of
+	// converted documents can then be lost.
+	Force bool
 }
 
 // HandlerConfigurer is a Store whose handlers can have a configuration.

@@ -124,6 +124,11 @@ func (r *Replica) Rollback(ctx context.Context, table string) (kv.Handler, error
 	return change(ctx, r, table, func(c *rest.Client) (kv.Handler, error) { return c.Rollback(ctx, table) })
 }
 
+// ForceRollback is Rollback even to a module of a lower shape; see [kv.Activation].
+func (r *Replica) ForceRollback(ctx context.Context, table string) (kv.Handler, error) {
+	return change(ctx, r, table, func(c *rest.Client) (kv.Handler, error) { return c.ForceRollback(ctx, table) })
+}
+
 // Disable stops the table's handler.
 func (r *Replica) Disable(ctx context.Context, table string) (kv.Handler, error) {
 	return change(ctx, r, table, func(c *rest.Client) (kv.Handler, error) { return c.Disable(ctx, table) })

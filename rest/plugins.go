@@ -118,7 +118,8 @@ func (c *Client) ActivateWith(ctx context.Context, table, plugin string, a kv.Ac
 	if a.Shadow {
 		path = tablePath(table, "/shadow")
 	}
-	r, err := request{method: http.MethodPut, path: path}.withJSON(httpwire.ActivateJSON{Plugin: plugin, Merge: a.Merge, HandlerConfig: a.Config})
+	body := httpwire.ActivateJSON{Plugin: plugin, Merge: a.Merge, HandlerConfig: a.Config, Force: a.Force && !a.Shadow}
+	r, err := request{method: http.MethodPut, path: path}.withJSON(body)
 	if err != nil {
 		return kv.Handler{}, err
 	}
@@ -128,6 +129,11 @@ func (c *Client) ActivateWith(ctx context.Context, table, plugin string, a kv.Ac
 // Rollback reactivates the table's previous handler, or returns kv.ErrNoEarlier.
 func (c *Client) Rollback(ctx context.Context, table string) (kv.Handler, error) {
 	return c.handler(ctx, request{method: http.MethodPost, path: tablePath(table, "/handler/rollback")})
+}
+
+// ForceRollback is Rollback even to a module of a lower shape; see [kv.Activation].
+func (c *Client) ForceRollback(ctx context.Context, table string) (kv.Handler, error) {
+	return c.handler(ctx, request{method: http.MethodPost, path: tablePath(table, "/handler/rollback"), query: url.Values{"force": {"true"}}})
 }
 
 // Disable stops the table's handler until a plugin is activated. It returns kv.ErrNoHandler if

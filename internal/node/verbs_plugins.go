@@ -91,6 +91,15 @@ func (n *Node) Rollback(ctx context.Context, table string) (kv.Handler, error) {
 	return e.Rollback(ctx, table)
 }
 
+// ForceRollback implements the method of kvnode.Node.
+func (n *Node) ForceRollback(ctx context.Context, table string) (kv.Handler, error) {
+	e, err := n.Router.HandlerEngine(ctx, table)
+	if err != nil {
+		return kv.Handler{}, err
+	}
+	return e.ForceRollback(ctx, table)
+}
+
 // Disable implements the method of kvnode.Node.
 func (n *Node) Disable(ctx context.Context, table string) (kv.Handler, error) {
 	e, err := n.Router.HandlerEngine(ctx, table)

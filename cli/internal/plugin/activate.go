@@ -29,6 +29,7 @@ func (sh *commands) pluginRunCommands() []*cli.Command {
 				shell.NoHandlerConfigFlag(),
 				&cli.BoolFlag{Name: "shadow", Usage: "run the module alongside the active handler, only to compare verdicts"},
 				&cli.BoolFlag{Name: "off", Usage: "with --shadow and without PLUGIN: stop the shadow"},
+				forceShapeFlag(),
 				shell.YesFlag(),
 			),
 			Action: sh.pluginActivate,
@@ -54,7 +55,7 @@ func (sh *commands) pluginRunCommands() []*cli.Command {
 		}, "kvnode plugin logs", "kvnode plugin logs carts --output json"),
 		shell.WithExamples(&cli.Command{
 			Name: "rollback", Usage: "return a table to its previous handler", ArgsUsage: "TABLE", Action: sh.pluginRollback,
-			Flags: []cli.Flag{shell.YesFlag()},
+			Flags: []cli.Flag{forceShapeFlag(), shell.YesFlag()},
 			Description: "Each rollback undoes one more change of module, merge mode or configuration. If the handler was disabled " +
 				"manually, the first rollback enables it again. 'kvnode table info TABLE' lists the earlier modules. A table remembers its " +
 				"last sixteen changes. If both sides of a network split have activated a handler, one of the two stays active, and a " +
@@ -67,6 +68,10 @@ func (sh *commands) pluginRunCommands() []*cli.Command {
 				"checks writes. It then takes none meanwhile.",
 		}, "kvnode plugin disable carts", "kvnode plugin disable carts --output json"),
 	}
+}
+
+func forceShapeFlag() cli.Flag {
+	return &cli.BoolFlag{Name: "force", Usage: "activate a module of a lower shape, or of none, although late edits of converted documents can then be lost"}
 }
 
 func (sh *commands) pluginActivate(c *cli.Context) error {
@@ -91,7 +96,7 @@ func (sh *commands) pluginActivate(c *cli.Context) error {
 	case c.Bool("off"):
 		return sh.shadowReport(c, "stop the shadow of", args[0], (*rest.Client).EndShadow)
 	}
-	a := kv.Activation{Merge: kv.MergeMode(c.String("merge")), Config: config, Shadow: c.Bool("shadow")}
+	a := kv.Activation{Merge: kv.MergeMode(c.String("merge")), Config: config, Shadow: c.Bool("shadow"), Force: c.Bool("force")}
 	var before kv.TableInfo
 	assess := func(ctx context.Context, client *rest.Client) shell.Risk {
 		if a.Shadow {
@@ -173,7 +178,11 @@ func (sh *commands) pluginRollback(c *cli.Context) error {
 		return shell.RiskOfChange(before, kv.TableOptions{}, before.Earlier[len(before.Earlier)-1].Merge)
 	}
 	return sh.handlerOfTable(c, "roll back the handler of", assess, func(client *rest.Client, ctx context.Context, table string) (kv.Handler, error) {
-		record, err := client.Rollback(ctx, table)
+		rollBack := client.Rollback
+		if c.Bool("force") {
+			rollBack = client.ForceRollback
+		}
+		record, err := rollBack(ctx, table)
 		if err == nil {
 			sh.WarnOfRemovedCheck(before, &record)
 		}

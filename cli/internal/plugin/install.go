@@ -215,7 +215,7 @@ func (sh *commands) activateInstalled(c *cli.Context, client *rest.Client, in *i
 	}
 	ctx, cancel := shell.WithTimeout(c.Context, c) // the answer may have taken longer than --timeout
 	defer cancel()
-	now, err := client.ActivateWith(ctx, t.Name, p.Name+"@"+p.SHA256, kv.Activation{Merge: mode, Config: in.config})
+	now, err := client.ActivateWith(ctx, t.Name, p.Name+"@"+p.SHA256, kv.Activation{Merge: mode, Config: in.config, Force: c.Bool("force")})
 	if err == nil {
 		sh.NoteMergedAgain(t, &now)
 		sh.WarnOfRemovedCheck(t, &now)

@@ -62,6 +62,7 @@ func (sh *commands) pluginCommand() *cli.Command {
 					shell.RepeatedFlag("activate", "make this module the handler of `TABLE`; may be repeated"),
 					shell.MergeFlag("the one that the module asks for, unless the table has chosen another"),
 					shell.NoHandlerConfigFlag(),
+					forceShapeFlag(),
 					shell.DryRunFlag(),
 					shell.YesFlag(),
 				)...),

@@ -22,6 +22,8 @@ type ActivateJSON struct {
 	Merge kv.MergeMode `json:"merge,omitempty"`
 	// HandlerConfig is kv.Activation.Config.
 	HandlerConfig *string `json:"handler_config,omitempty"`
+	// Force is kv.Activation.Force.
+	Force bool `json:"force,omitempty"`
 }
 
 // InstalledJSON is the response to the installation of a module.

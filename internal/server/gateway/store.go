@@ -93,6 +93,7 @@ type pluginManager interface {
 	RemovePlugin(ctx context.Context, plugin string) error
 	HandlerLog(ctx context.Context, plugin string, follow bool) iter.Seq2[kv.LogLine, error]
 	Rollback(ctx context.Context, table string) (kv.Handler, error)
+	ForceRollback(ctx context.Context, table string) (kv.Handler, error)
 	Disable(ctx context.Context, table string) (kv.Handler, error)
 	Shadow(ctx context.Context, table string) (kv.ShadowReport, error)
 	EndShadow(ctx context.Context, table string) (kv.ShadowReport, error)

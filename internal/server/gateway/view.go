@@ -389,6 +389,14 @@ func (v View) Rollback(ctx context.Context, table string) (kv.Handler, error) {
 	return v.gateway.store.Rollback(ctx, table)
 }
 
+// ForceRollback implements [Store].
+func (v View) ForceRollback(ctx context.Context, table string) (kv.Handler, error) {
+	if err := v.check(Rollback, table); err != nil {
+		return kv.Handler{}, err
+	}
+	return v.gateway.store.ForceRollback(ctx, table)
+}
+
 // Disable implements [Store].
 func (v View) Disable(ctx context.Context, table string) (kv.Handler, error) {
 	if err := v.check(Disable, table); err != nil {

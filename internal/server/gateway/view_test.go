@@ -104,7 +104,7 @@ func requirements() []requirement {
 		}},
 		{"admin: [t]", []string{"write: ['*'], admin: [other]"}, []string{
 			"AlterTable", "DropTable", "AddIndex", "DropIndex", "Transform", "CancelTransform", "SplitShard", "MergeShard",
-			"ActivateWith", "Rollback", "Disable", "EndShadow", "SkippingCheck",
+			"ActivateWith", "Rollback", "ForceRollback", "Disable", "EndShadow", "SkippingCheck",
 		}},
 		{"read: ['*']", []string{"admin: [t, '?*']"}, []string{"Backup", "BackupIncrement", "ReportBackup", "ForgetBackup", "ExportPlugin", "HandlerLog", "ContentStatus"}},
 		{allRights, []string{"write: ['*'], admin: [t, '?*']"}, []string{

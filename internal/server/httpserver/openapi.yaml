@@ -968,6 +968,7 @@ paths:
                 plugin: {type: string, description: "The plugin's name, NAME@NUMBER, its SHA-256, or a prefix of that"}
                 merge: {type: string, enum: ["", three-way, siblings, whole], description: "The merge mode. Absent means the table's mode for another module of the active plugin, and otherwise the module's default."}
                 handler_config: &activatedConfig {type: string, description: "The handler configuration, at most 16 KiB, which the module must accept. Empty means none. Absent means the table's configuration for a module of the active plugin, and otherwise none."}
+                force: {type: boolean, description: &forceShape "Allow a module that upgrades documents to a lower shape than the active one, or to none. Late edits can then be lost."}
       responses: &handlerResponses
         "200":
           description: The table's handler after the change
@@ -1024,6 +1025,8 @@ paths:
     post:
       operationId: rollBack
       summary: Reactivate the previous handler; repeat to go further back
+      parameters:
+        - {name: force, in: query, description: *forceShape, schema: {type: boolean}}
       responses: *handlerResponses
   /v1/tables/{table}/shadow:
     parameters: [{$ref: "#/components/parameters/table"}]

@@ -138,7 +138,7 @@ func activate(w *responseWriter, r *http.Request, isShadow bool) error {
 	if isShadow && body.Merge != "" {
 		return fmt.Errorf("%w: a shadow runs in the merge mode of its table: leave merge out", rest.ErrBadRequest)
 	}
-	a := kv.Activation{Merge: body.Merge, Config: body.HandlerConfig, Shadow: isShadow}
+	a := kv.Activation{Merge: body.Merge, Config: body.HandlerConfig, Shadow: isShadow, Force: body.Force}
 	record, err := w.store().ActivateWith(r.Context(), r.PathValue("table"), body.Plugin, a)
 	if err != nil {
 		return err
@@ -148,7 +148,15 @@ func activate(w *responseWriter, r *http.Request, isShadow bool) error {
 
 // rollBack reactivates the table's previous handler.
 func (s *Server) rollBack(w *responseWriter, r *http.Request) error {
-	record, err := w.store().Rollback(r.Context(), r.PathValue("table"))
+	force, err := boolParam(r, "force")
+	if err != nil {
+		return err
+	}
+	rollBack := w.store().Rollback
+	if force {
+		rollBack = w.store().ForceRollback
+	}
+	record, err := rollBack(r.Context(), r.PathValue("table"))
 	if err != nil {
 		return err
 	}

@@ -257,7 +257,7 @@ func (s *Server) registerShards() {
 func (s *Server) registerHandlers() {
 	s.on("PUT /v1/tables/{table}/handler", gateway.Activate, route{handle: s.putHandler})
 	s.on("DELETE /v1/tables/{table}/handler", gateway.Disable, route{handle: s.disableHandler})
-	s.on("POST /v1/tables/{table}/handler/rollback", gateway.Rollback, route{handle: s.rollBack, noBody: true})
+	s.on("POST /v1/tables/{table}/handler/rollback", gateway.Rollback, route{handle: s.rollBack, query: []string{"force"}, noBody: true})
 	s.on("POST /v1/tables/{table}/handler/check", gateway.Scan, route{handle: s.checkRules, needsTable: true, readOnly: true})
 	s.on("GET /v1/tables/{table}/shadow", gateway.Shadow, route{handle: s.getShadow})
 	s.on("PUT /v1/tables/{table}/shadow", gateway.ActivateShadow, route{handle: s.putShadow})

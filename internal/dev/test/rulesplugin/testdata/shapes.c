@@ -9,8 +9,8 @@ static volatile const char shape[] = "shape=2";
 
 __attribute__((export_name("document_shape"))) int32_t document_shape(void) { return shape[6] - '0'; }
 
-static int starts_with(struct text t, uint32_t at, struct text start) {
-  return at + start.len <= t.len && is_text((struct text){t.at + at, start.len}, start);
+static inline int starts_with(struct text t, uint32_t at, struct text start) {
+  return at + start.len <= t.len && t.at[at] == *start.at && is_text((struct text){t.at + at, start.len}, start);
 }
 
 static int contains(struct text t, struct text part) {
@@ -32,7 +32,7 @@ static int32_t convert(struct kv_frame *f, struct text document) {
     return kv_fail(f, "no memory");
   for (uint32_t at = 0; at < document.len;) {
     struct text from = {document.at + at, 1}, to = from;
-    for (uint32_t i = 0; i < sizeof replacements / sizeof *replacements; i++) {
+    for (uint32_t i = 0; *from.at == '"' && i < sizeof replacements / sizeof *replacements; i++) {
       if (starts_with(document, at, replacements[i][0])) {
         from = replacements[i][0];
         to = replacements[i][1];

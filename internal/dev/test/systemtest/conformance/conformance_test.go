@@ -141,6 +141,7 @@ func TestEveryMethodOfNodeIsCovered(t *testing.T) {
 	covered := strings.Fields(`AcceptCluster Adopt AwaitReady Close Conflict ContentStatus ExportPlugin ForceForget Forget HandlerLog InstallPlugin Members Plugin Plugins
 		ReadReplicaPage ReadReplicas Recover Reload RemovePlugin Resolve SetVoters Sites Status Voters OverlapReports DismissOverlapReports`)
 	covered = append(covered, "History", "Revision", "Undo", "UndoAll", "Trash", "Version", "GoBack", "RestoreEdit") // see TestTablesWithoutAHistoryRefuseItsVerbs
+	covered = append(covered, "ForceRollback")                                                                       // it differs from Rollback only for a plugin with a shape
 	for _, v := range verbs() {
 		covered = append(covered, v.method)
 	}
