@@ -251,7 +251,7 @@ func (sh *commands) pluginTest(c *cli.Context) error {
 		if err := sh.Show(c, tested, func(w *shell.TableWriter) { fillResults(w, results) }); err != nil {
 			return err
 		}
-		sh.warnOfUnmatchedRules(m, w.cases)
+		sh.warnOfUnmatchedRules(c.Context, m, w.cases)
 		sh.warnOfUnusedCheck(w, m.Info().ThreeWay)
 		if tested.Failed > 0 {
 			return fmt.Errorf("%d of %d cases failed", tested.Failed, len(results))

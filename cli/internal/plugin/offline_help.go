@@ -79,6 +79,10 @@ properties it has only fixtures and scale. These are required too:
   rule-types: no rule traps on a value of another type, such as null for a list, or on one that lacks a part. It may return an error.
   rule-errors: no rule throws or returns an error on values like those of the fixtures, unless a fixture expects that error.
 
+They also apply to the upgrade of a plugin with a shape, for which one more is recommended:
+
+  upgrade: the fixtures' documents of an earlier shape do not change in a second upgrade, in case that a client has not set the shape.
+
 A check of writes has these properties, of which the first three are required. A trap refuses the write.
 
   write-traps: ordinary writes neither trap nor run out of fuel, including creations, deletes and users without a role or claims.

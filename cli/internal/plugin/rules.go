@@ -3,6 +3,7 @@ package plugin
 // What the commands say about a module's own rules and its check of writes.
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -34,14 +35,17 @@ func (sh *commands) warnOfUnusedCheck(w offlineModule, isThreeWay bool) {
 }
 
 // warnOfUnmatchedRules warns of the paths of a module's rules that no document of the fixtures has.
-func (sh *commands) warnOfUnmatchedRules(m *plugins.Module, cases []fixture.Case) {
+func (sh *commands) warnOfUnmatchedRules(ctx context.Context, m *plugins.Module, cases []fixture.Case) {
 	rules := mergerules.Parse(string(m.Rules()))
 	if len(rules) == 0 {
 		return
 	}
 	sample, _ := mergerules.ReadSample(func(yield func(kv.Entry, error) bool) { // it yields no error
 		for _, value := range valuesOf(cases) {
-			if !yield(kv.Entry{Value: value}, nil) {
+			// A plugin may have rules for the former name of a field, and for its new one.
+			upgraded, err := m.Upgrade(ctx, nil, nil, value)
+			isUpgraded := err == nil && upgraded.Failure == "" && !bytes.Equal(upgraded.Values[0], value)
+			if !yield(kv.Entry{Value: value}, nil) || isUpgraded && !yield(kv.Entry{Value: upgraded.Values[0]}, nil) {
 				return
 			}
 		}
@@ -72,6 +76,7 @@ type shownPlugin struct {
 	kv.PluginInfo
 
 	Rules         json.RawMessage `json:"rules,omitempty"`
+	Shape         int             `json:"shape,omitempty"`
 	ChecksWrites  bool            `json:"checks_writes,omitempty"`
 	MaxValueBytes int             `json:"max_value_bytes,omitempty"`
 	// ModuleError says why those fields are not known.
@@ -129,6 +134,7 @@ func (p *shownPlugin) askForRules(ctx context.Context) error {
 		p.ModuleError = err.Error()
 	} else {
 		p.Rules = json.RawMessage(mergerules.Parse(string(m.Rules())).String())
+		p.Shape = m.Info().Shape
 	}
 	return host.Close(ctx)
 }
@@ -141,6 +147,9 @@ func (p *shownPlugin) fillFromModule(w *shell.TableWriter) {
 	w.Row("rules", shell.YesNo(p.Rules != nil))
 	for _, rule := range mergerules.Parse(string(p.Rules)) {
 		w.Row("", fmt.Sprintf("%q: %s", rule.Path, shell.Cell(shell.JoinList(rule.Names))))
+	}
+	if p.Shape > 0 {
+		w.Row("shape", p.Shape)
 	}
 	w.Row("checks writes", shell.YesNo(p.ChecksWrites))
 	if p.MaxValueBytes == 0 {

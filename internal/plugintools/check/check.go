@@ -28,7 +28,7 @@
 // generate.go, mutate.go and hostile.go generate conflicts, and shrink.go minimises them. function.go
 // and function_inputs.go do the same for functions. threeway.go has the properties of three-way
 // handlers, history.go generates their histories, and parts.go the edits in those. stamps.go has those
-// of field stamps, rule*.go those of a plugin with rules of its own, and write*.go those of check_write.
+// of field stamps, rule*.go those of a plugin with rules of its own, shape.go that of its upgrade, and write*.go those of check_write.
 package check
 
 import (
@@ -297,6 +297,9 @@ func (k *checker) examineHandler(ctx context.Context, r *Report) error {
 	if k.isThreeWay() {
 		r.Merge = kv.MergeThreeWay
 	}
+	if err := k.upgradeCorpus(ctx); err != nil {
+		return err
+	}
 	for _, l := range k.properties() {
 		examined, err := k.examine(ctx, l)
 		if err != nil {
@@ -348,6 +351,8 @@ type checker struct {
 	// trap is the first trap seen while testing another property. exhausted is the first call that
 	// ran out of fuel.
 	trap, exhausted *trapCase
+	// upgraded has the values of the corpus that have an earlier shape, and what becomes of them.
+	upgraded map[string][]byte
 	// ruleNote describes the first error of a rule on a value of another type.
 	ruleNote string
 }

@@ -75,7 +75,7 @@ const (
 // properties returns the properties for the handler's limits and mode, in the order of the report.
 func (k *checker) properties() []propertySpec {
 	if k.rules() != nil {
-		return ruleProperties()
+		return ruleProperties(k.subject.Info.Shape > 0)
 	}
 	required := requiredProperties()
 	if k.config.Limits.Reset == plugins.ResetNone {

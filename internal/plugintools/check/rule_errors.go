@@ -66,7 +66,7 @@ func (k *checker) examineRuleErrors(ctx context.Context) (Property, error) {
 // tryRule lets both sides change the value at a rule's path.
 func (s *ruleErrorSearch) tryRule(ctx context.Context, rule string) error {
 	path := mergerules.Tokens(rule)
-	site := s.ordinary.siteOf(path)
+	site := s.checker.siteOfRule(s.ordinary, path)
 	if site.numFound == 0 {
 		return s.tryUnknownRule(ctx, rule, site)
 	}

@@ -46,7 +46,7 @@ func TestAnErrorThatNoFixtureExpectsFailsTheCheck(t *testing.T) {
 		require.Equal(t, c.want, p.State, name)
 	}
 
-	all := ruleProperties()
+	all := ruleProperties(false)
 	ruleTypes := all[slices.IndexFunc(all, func(p propertySpec) bool { return p.name == propRuleTypes })]
 	ruleTypes.noShrink = true
 	for fault, want := range map[string]State{"other types": Held, "global": Broken} {

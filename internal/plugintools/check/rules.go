@@ -42,7 +42,7 @@ func (k *checker) ownRules() (paths []string) {
 }
 
 // ruleProperties returns the properties of a plugin with rules. It needs no purity, since a rule always starts afresh.
-func ruleProperties() []propertySpec {
+func ruleProperties(hasShape bool) []propertySpec {
 	all := requiredProperties()
 	for i := range all {
 		all[i].inputs = alsoAsPairs(all[i].inputs)
@@ -51,6 +51,9 @@ func ruleProperties() []propertySpec {
 		name: propRuleTypes, required: true, inputs: otherTypes, test: testRuleTypes,
 		rule: "no rule traps on a value of another type, or on one that lacks a part",
 	})
+	if hasShape {
+		all = append(all, upgradeProperty())
+	}
 	return append(all, slices.DeleteFunc(recommendedProperties(), func(l propertySpec) bool {
 		return l.name != propFixtures && l.name != propScale
 	})...)
@@ -93,11 +96,11 @@ type ruleSite struct {
 	numFound int
 }
 
-// siteOf takes the document and the values from the corpus, as far as that has them.
-func (c *corpus) siteOf(path []string) ruleSite {
+// siteOf takes the document and the values from those of the corpus, as far as they have them.
+func siteOf(values [][]byte, path []string) ruleSite {
 	site := ruleSite{path: path}
 	var found []any
-	for _, value := range c.values {
+	for _, value := range values {
 		document, _ := documentOf(value)
 		replacePart(document, path, func(part any) any {
 			if part != nil {
@@ -160,9 +163,9 @@ func (s ruleSite) conflicts(g *generator, strange any) (all []plugins.Input) {
 
 // otherTypes yields conflicts with each strange value at each rule's path, and then with random ones within those values.
 func otherTypes(k *checker, g *generator) iter.Seq[plugins.Input] {
-	var sites []ruleSite
+	sites := k.sitesOfUpgrade()
 	for _, path := range k.ownRules() {
-		sites = append(sites, g.corpus.siteOf(mergerules.Tokens(path)))
+		sites = append(sites, k.siteOfRule(g.corpus, mergerules.Tokens(path)))
 	}
 	if len(sites) == 0 {
 		return chain[plugins.Input]()

@@ -58,7 +58,7 @@ type sizeTrial struct {
 
 // examineSize adds the property size to the report, after the property fuel.
 func (k *checker) examineSize(ctx context.Context, r *Report) error {
-	if k.rules() != nil && len(k.ownRules()) == 0 {
+	if k.rules() != nil && len(k.ownRules()) == 0 && k.subject.Info.Shape == 0 {
 		return nil // no merge runs any code of the plugin
 	}
 	s := &sizeCheck{checker: k, maxBytes: cmp.Or(k.declared.MaxValueBytes, pluginlimits.DefaultValueBytes)}
