@@ -8,7 +8,7 @@ import "embed"
 // copied into a new project. It is not built into WebAssembly modules.
 //
 //go:embed LICENSE build.sh function.go function_guest.go guest.go native.go nesting.go panic_guest.go sdk.go stamps.go changes command config query threeway
-//go:embed internal rules writes
+//go:embed internal rules shapes writes
 //go:embed assemblyscript/README.md assemblyscript/*.sh assemblyscript/*.ts
 //go:embed c/README.md c/*.h c/*.hpp c/*.sh
 //go:embed javascript/NOTICE javascript/README.md javascript/*.wat javascript/package.json javascript/*.sh

@@ -159,7 +159,7 @@ func copySDK(l language, files map[string][]byte) error {
 		return nil
 	}
 	topFiles, _ := fs.Glob(sdk.Sources, "*.go") // only a bad pattern fails
-	for _, part := range append(topFiles, "changes", "command", "config", "internal", "query", "rules", "threeway", "writes") {
+	for _, part := range append(topFiles, "changes", "command", "config", "internal", "query", "rules", "shapes", "threeway", "writes") {
 		if err := copyFiles(sdk.Sources, part, sdkFolder+"/plugins/sdk", files); err != nil {
 			return err
 		}

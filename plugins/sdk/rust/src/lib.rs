@@ -46,6 +46,8 @@ pub use write::{Field, User, Write};
 pub use json::derived::{derived, Derived};
 #[cfg(feature = "json")]
 pub use json::rules::{Place, Rule, Rules};
+#[cfg(feature = "json")]
+pub use json::shape::{serve_upgrade, Document};
 
 /// What a handler decides about.
 #[derive(Clone, Copy, Debug)]

@@ -6,6 +6,7 @@ pub mod derived;
 mod encode;
 mod restore;
 pub mod rules;
+pub mod shape;
 mod write;
 
 use std::borrow::Cow;

@@ -227,7 +227,8 @@ impl Rules {
 }
 
 /// Makes json-merge with these rules the module's handler, in place of [`handler!`](crate::handler). After a
-/// semicolon, it takes a `command` and a `query` as [`plugin!`](crate::plugin) does.
+/// semicolon, it takes a `command` and a `query` as [`plugin!`](crate::plugin) does. Before the rules, it takes
+/// `shape 2 => upgrade,` with a function that converts a [`Document`](crate::Document) of an earlier shape.
 ///
 /// ```
 /// kvnode::json_merge! {
@@ -241,7 +242,7 @@ impl Rules {
 /// ```
 #[macro_export]
 macro_rules! json_merge {
-    ($($path:literal => $rule:expr),* $(,)? $(; $($functions:tt)*)?) => {
+    ($(shape $shape:literal => $upgrade:expr,)? $($path:literal => $rule:expr),* $(,)? $(; $($functions:tt)*)?) => {
         const _: () = {
             #[allow(dead_code)]
             fn kvnode_rules() -> $crate::Rules {
@@ -250,8 +251,17 @@ macro_rules! json_merge {
 
             #[allow(dead_code)]
             fn kvnode_resolve<'a>(c: $crate::Conflict<'a>, cx: &mut $crate::Context<'a>) -> $crate::Verdict<'a> {
+                $(if let Some(verdict) = $crate::serve_upgrade(cx, $upgrade) {
+                    return verdict;
+                })?
                 $crate::Answer::into_verdict(kvnode_rules().resolve(c, cx))
             }
+
+            $(#[cfg(target_arch = "wasm32")]
+            #[export_name = "document_shape"]
+            extern "C" fn kvnode_shape() -> i32 {
+                $shape
+            })?
 
             $crate::plugin!(handler: kvnode_resolve, $($($functions)*)?);
             $crate::three_way!();
