@@ -58,6 +58,21 @@ test("unusual documents are upgraded, left or refused as in a node", LIMIT, asyn
   assert.equal(summed.value, '{"quantity":3,"shape":2}');
 });
 
+test("typed text keeps its runs under a new name, however the document was converted", LIMIT, async () => {
+  const { TypedText, Typist } = await import(`${FOLDER}editing/runs.js`);
+  const typed = (old, from, text) => old.edit([new Typist().sign({ from, to: from, text })]);
+  const first = typed(TypedText.read(""), 0, "a pump"), office = typed(first, 2, "big ");
+  const [base, older] = [first, typed(first, 6, " leaks")].map((one) =>
+    JSON.stringify({ "notes": one.text, "notes~": one.toMember() }));
+  const merges = [{ "report~": office.toMember() }, {}].map((runs) =>
+    ({ base, older, newer: JSON.stringify({ report: office.text, ...runs, shape: 2 }) }));
+  for (const { value } of await assertAsInNode(shapedPlugin(RULES), merges)) {
+    const { "report~": runs, ...order } = JSON.parse(value);
+    assert.deepEqual(order, { report: "a big pump leaks", shape: 2 });
+    assert.ok(runs);
+  }
+});
+
 test("the upgrades of a metered module share their fuel as in a node", LIMIT, async () => {
   const module = shapedPlugin(RULES), slow = '{"a":"!slow"}';
   const { sha256 } = await client.installPlugin("exported", module);
