@@ -39,6 +39,7 @@ type historySource struct {
 
 func (s historySource) Store() *history.Store    { return s.e.shared.history }
 func (s historySource) Ready() bool              { return s.cluster.Ready() }
+func (s historySource) Done() <-chan struct{}    { return s.e.Done() }
 func (s historySource) Members() []source.Member { return s.cluster.Members() }
 
 func (s historySource) Tables() (all []*history.Table) {
@@ -138,10 +139,8 @@ func (s historySource) Undo(ctx context.Context, h *history.Table, u *history.Un
 		return 0, fmt.Errorf("%w: table %s is no longer the three-way table that the edit was made in", kv.ErrUnsupported, t.name)
 	}
 	err = s.cluster.poll(ctx, editArrivalTimeout, func() (isFinal bool, _ error) {
-		isAhead := func(edit *history.Head) bool {
-			return !edit.IsFromBackup() && !sh.hasApplied(t.partition(u.Edit.Key), edit.Dot()) && !sh.isOfForgottenActor(edit)
-		}
-		if !t.isReplicated() || !slices.ContainsFunc(u.Needs, isAhead) {
+		isAhead := func(edit *history.Head) bool { return sh.isEditAhead(t, u.Edit.Key, edit) }
+		if !slices.ContainsFunc(u.Needs, isAhead) {
 			return true, nil
 		}
 		return false, errEditAhead
@@ -150,6 +149,31 @@ func (s historySource) Undo(ctx context.Context, h *history.Table, u *history.Un
 		return 0, err
 	}
 	return s.e.undo(ctx, t, u)
+}
+
+func (s historySource) Origins(h *history.Table) (origins []uint64) {
+	t, err := s.e.shared.store.table(h.Name)
+	secrets := s.e.shared.store.secrets()
+	if err != nil || len(secrets) == 0 { // the table has just been dropped, or the node is not ready
+		return []uint64{0}
+	}
+	for _, secret := range secrets {
+		origins = append(origins, t.idWith(secret))
+	}
+	return origins
+}
+
+func (s historySource) IsAhead(h *history.Table, edit *history.Edit) bool {
+	t, err := s.e.shared.store.table(h.Name)
+	return err == nil && s.e.shared.isEditAhead(t, edit.Key, &edit.Head)
+}
+
+// isEditAhead reports whether the history has got an edit from another member before the table has.
+func (sh *sharedState) isEditAhead(t *table, key string, edit *history.Head) bool {
+	if !t.isReplicated() || edit.IsFromBackup() {
+		return false
+	}
+	return !sh.hasApplied(t.partition(key), edit.Dot()) && !sh.isOfForgottenActor(edit)
 }
 
 // hasApplied reports whether a write has arrived, perhaps under the dot of a forgotten member's successor.

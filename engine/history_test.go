@@ -11,6 +11,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
+	"github.com/kvnode/kvnode/internal/features/history"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -96,5 +97,28 @@ func TestEntriesAreAsDurableAsTheirWrites(t *testing.T) {
 		c.Pass(time.Second)
 		require.NoError(t, write(b, "4"))
 		requireEntries(t, b, 3)
+	})
+}
+
+func TestEditIsAheadUntilItsWriteArrives(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := enginetest.NewCluster(t, 1)
+		a := c.Start("a", new(enginetest.Disk).Use)
+		require.NoError(t, createWithHistory(t, a, "1d"))
+		b := c.Start("b", new(enginetest.Disk).Use)
+		c.Converge()
+		c.Net().Cut([]string{"a"}, []string{"b"})
+		_, err := b.Put(t.Context(), "carts", []kv.KV{{Key: "k", Value: []byte("1")}}, kv.WithAck(kv.AckLocal))
+		require.NoError(t, err)
+		written, err := b.Get(t.Context(), "carts", "k")
+		require.NoError(t, err)
+		v := written.Siblings[0]
+
+		source, _ := a.HistorySource()
+		copied := &history.Edit{Key: "k", Actor: v.Actor.Bytes(), Counter: 1, Accepted: v.Stamp}
+		require.Equal(t, v.Dot, copied.Dot().String())
+		require.True(t, source.IsAhead(source.Tables()[0], copied))
+		c.Converge()
+		require.False(t, source.IsAhead(source.Tables()[0], copied))
 	})
 }

@@ -8,7 +8,6 @@ package history
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"fmt"
 	"maps"
 	"slices"
@@ -97,7 +96,7 @@ func (x *Export) readLog(after uint64) (ids map[string][]ID, last uint64, _ erro
 		ids[string(it.Key)] = append(ids[string(it.Key)], it.ID)
 		left--
 		if left == 0 {
-			last = binary.BigEndian.Uint64(row[len(row)-8:])
+			last = numberOfLogRow(row)
 		}
 		return left > 0
 	})

@@ -16,6 +16,8 @@
 // background, and fetch the entries that they lack (copy.go). A query does not wait for this: it asks all connected
 // members, and merges their answers by the edits' IDs (query.go).
 //
+// A back end follows the same log, as the feed of edits (feed.go).
+//
 // # Removing
 //
 // An entry is obsolete once it is older than the table's period, or its key has expired, or its value is erased. Each node

@@ -177,6 +177,10 @@ type Edit struct {
 	action string
 }
 
+func (e *Edit) revision() kv.Revision {
+	return kv.Revision{Edit: e.public(), Base: e.Base, Value: e.Value}
+}
+
 // Table says which entries of a table are kept at present.
 type Table struct {
 	Name string
@@ -198,6 +202,12 @@ type Table struct {
 
 func (t *Table) isTooOld(accepted clock.Timestamp) bool {
 	return !t.IsTimeUnchecked && cmp.Or(t.Earliest, t.Now).Sub(accepted.Time()) > t.Period
+}
+
+// numberAfter returns a higher number. Numbers follow the time, so that they keep growing for members and consumers even if
+// this node loses its disk.
+func (t *Table) numberAfter(last uint64) uint64 {
+	return max(last+1, uint64(max(t.Now.UnixMicro(), 0)))
 }
 
 // isInFuture reports whether a timestamp is from a clock that was ahead.

@@ -66,6 +66,8 @@ func (id TableID) logRow(number uint64) []byte {
 	return binary.BigEndian.AppendUint64(id.row(logTag, ""), number)
 }
 
+func numberOfLogRow(row []byte) uint64 { return binary.BigEndian.Uint64(row[len(row)-8:]) }
+
 func (id TableID) snapshotRow(key string, number uint64) []byte {
 	return binary.BigEndian.AppendUint64(id.rowOfKey(snapshotTag, key, nil), number)
 }
@@ -107,6 +109,12 @@ type totals struct {
 	// IsRestored is set by NoteRestore. HasGap takes over summary.HasGap from a key that has no entries left.
 	IsRestored bool `cbor:"6,keyasint,omitempty"`
 	HasGap     bool `cbor:"7,keyasint,omitempty"`
+	// LastDropped is the highest number of an entry that was removed for its age or for lack of room. DropVersion rises
+	// with each such removal.
+	LastDropped uint64 `cbor:"8,keyasint,omitempty"`
+	DropVersion uint64 `cbor:"9,keyasint,omitempty"`
+	// NumReplaced counts the entries that a better attempt has replaced.
+	NumReplaced uint64 `cbor:"10,keyasint,omitempty"`
 }
 
 // summary describes the history of one key.

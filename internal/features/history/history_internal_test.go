@@ -28,6 +28,7 @@ var rewrite = flag.Bool("rewrite", false, "write the sample of rows, if it does 
 type sortedDisk struct {
 	rows     []*Change
 	numSyncs int
+	numScans int
 	numRead  int
 	scanErr  error
 }
@@ -52,6 +53,7 @@ func (d *sortedDisk) Write(changes []Change) error {
 }
 
 func (d *sortedDisk) Scan(from, until []byte, yield func(key, value []byte) bool) error {
+	d.numScans++
 	for _, c := range d.rows[d.find(from):d.find(until)] {
 		d.numRead++
 		if !yield(c.Key, c.Value) {
@@ -72,13 +74,14 @@ func (d *sortedDisk) contents() (all []byte) {
 type world struct {
 	*testing.T
 
-	rng    *rand.Rand
-	table  Table
-	nodes  []*testNode
-	values map[string][]byte
-	erased map[string]int64
-	quota  int64
-	marks  []erasure.Named
+	rng     *rand.Rand
+	table   Table
+	nodes   []*testNode
+	values  map[string][]byte
+	erased  map[string]int64
+	quota   int64
+	marks   []erasure.Named
+	origins []uint64
 }
 
 // testNode implements Engine.
@@ -86,6 +89,7 @@ type testNode struct {
 	sortedDisk
 
 	w        *world
+	name     string
 	store    *Store
 	service  *Service
 	isDown   bool
@@ -93,30 +97,48 @@ type testNode struct {
 	errs     []error
 	undoErr  error
 	numUndos int
+	done     chan struct{}
+	isAhead  func(*Edit) bool
 }
 
 func newWorld(t *testing.T, numNodes int) *world {
 	t.Helper()
 	t.Parallel()
-	w := &world{T: t, rng: rand.New(rand.NewPCG(1, 2)), values: map[string][]byte{}, erased: map[string]int64{}}
+	return newSerialWorld(t, numNodes)
+}
+
+func newSerialWorld(t *testing.T, numNodes int) *world {
+	t.Helper()
+	w := &world{T: t, origins: []uint64{1}, rng: rand.New(rand.NewPCG(1, 2)), values: map[string][]byte{}, erased: map[string]int64{}}
 	w.table = Table{
 		ID: NewTableID("stock", 1, ""), Now: time.Unix(1_800_000_000, 0), Period: 30 * 24 * time.Hour, IsReplicated: true,
 		IsErased: func(key string, creation int64, _ clock.Timestamp) bool { return creation < w.erased[key] },
 	}
-	for i := range numNodes {
-		n := &testNode{w: w}
-		n.store = NewStore(func(err error) { n.errs = append(n.errs, err) })
-		n.store.SetDisk(n)
-		n.service = NewService(Config{
-			Name: strconv.Itoa(i), Engine: n, Owner: func(_, key string) (string, int64) { return key[:strings.Index(key, "/")+1], w.quota },
-			Call: func(ctx context.Context, id string, r []byte) ([]byte, error) {
-				return w.nodes[id[0]-'0'].service.Serve(ctx, r)
-			},
-		})
-		n.service.Start()
-		w.nodes = append(w.nodes, n)
+	for range numNodes {
+		w.addNode()
 	}
 	return w
+}
+
+func (w *world) addNode() *testNode {
+	n := &testNode{w: w, name: strconv.Itoa(len(w.nodes)), done: make(chan struct{})}
+	n.restart()
+	w.nodes = append(w.nodes, n)
+	return n
+}
+
+// restart keeps only the node's disk.
+func (n *testNode) restart() {
+	w := n.w
+	n.store = NewStore(func(err error) { n.errs = append(n.errs, err) })
+	n.store.SetDisk(n)
+	n.service = NewService(Config{
+		Name: n.name, Engine: n, Owner: func(_, key string) (string, int64) { return key[:strings.Index(key, "/")+1], w.quota },
+		Call: func(ctx context.Context, id string, r []byte) ([]byte, error) {
+			return w.nodes[id[0]-'0'].service.Serve(ctx, r)
+		},
+	})
+	n.service.Start()
 }
 
 func (n *testNode) Store() *Store                                 { return n.store }
@@ -139,6 +161,12 @@ func (n *testNode) ThreeWayTable(context.Context, string) (*Table, bool, error) 
 }
 
 func (n *testNode) Read(context.Context, *Table, string) Value { return Value{} }
+
+func (n *testNode) Done() <-chan struct{} { return n.done }
+
+func (n *testNode) Origins(*Table) []uint64 { return n.w.origins }
+
+func (n *testNode) IsAhead(_ *Table, e *Edit) bool { return n.isAhead != nil && n.isAhead(e) }
 
 func (n *testNode) Stamper(context.Context, *Table, *Edit) Stamper { return nil }
 

@@ -126,6 +126,9 @@ func (k *keyHistory) add(e Edit) {
 	if isKnown || mayLoseToObsoleteDelete {
 		k.removeIf(k.items(), func(it *item) bool { return it.ID == e.ID || !k.keeps(&it.Head) })
 	}
+	if isKnown {
+		k.b.totals[k.table.ID].NumReplaced++
+	}
 	k.complete(&e)
 	if k.Bytes == 0 {
 		k.Bytes = k.emptyBytes()
@@ -189,11 +192,10 @@ func (k *keyHistory) timeOfRead(parents []clock.Dot) (read clock.Timestamp) {
 	return cmp.Or(read, k.Created)
 }
 
-// log appends an item, and returns its number. Numbers follow the time, so that they keep growing for the members even if
-// this node loses its disk.
+// log appends an item, and returns its number.
 func (k *keyHistory) log(it logItem) uint64 {
 	t := k.b.totals[k.table.ID]
-	t.LastNumber = max(t.LastNumber+1, uint64(max(k.table.Now.UnixMicro(), 0)))
+	t.LastNumber = k.table.numberAfter(t.LastNumber)
 	it.Key = []byte(k.key)
 	k.b.put(k.table.ID.logRow(t.LastNumber), it)
 	return t.LastNumber

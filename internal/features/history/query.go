@@ -139,15 +139,24 @@ func byPosition(a, b sentEdit) int { return a.compare(b.Position) }
 
 func cursorOf(b []byte) string { return base64.RawURLEncoding.EncodeToString(b) }
 
+// pageLimit checks a client's limit, and applies the default.
+func pageLimit(asked int) (int, error) {
+	if asked < 0 || asked > kv.MaxHistoryLimit {
+		return 0, fmt.Errorf("%w: limit %d: a page has 1 to %d items", kv.ErrBadPattern, asked, kv.MaxHistoryLimit)
+	}
+	return cmp.Or(asked, kv.DefaultHistoryLimit), nil
+}
+
 // pageRequest returns the request for a client's limit.
-func pageRequest(op operation, key string, after []byte, limit int) (_ request, err error) {
-	switch {
-	case limit < 0 || limit > kv.MaxHistoryLimit:
-		return request{}, fmt.Errorf("%w: limit %d: a page has 1 to %d items", kv.ErrBadPattern, limit, kv.MaxHistoryLimit)
-	case op == opList || key != "":
+func pageRequest(op operation, key string, after []byte, limit int) (request, error) {
+	limit, err := pageLimit(limit)
+	if err != nil {
+		return request{}, err
+	}
+	if op == opList || key != "" {
 		err = tablerules.CheckKey(key)
 	}
-	return request{Op: op, Key: []byte(key), After: after, Limit: cmp.Or(limit, kv.DefaultHistoryLimit)}, err
+	return request{Op: op, Key: []byte(key), After: after, Limit: limit}, err
 }
 
 // History implements [kv.HistoryStore].
@@ -269,7 +278,7 @@ func (s *Service) Revision(ctx context.Context, table, key, id string) (kv.Revis
 	if err != nil {
 		return kv.Revision{}, err
 	}
-	return kv.Revision{Edit: e.public(), Base: e.Base, Value: e.Value}, nil
+	return e.revision(), nil
 }
 
 // find returns the edits whose IDs begin with some digits.

@@ -2,7 +2,6 @@ package history
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -208,7 +207,7 @@ func (s *Service) answerLog(b *batch, t *Table, r request) response {
 	}
 	b.scan(t.ID.logRow(out.Number+1), t.ID.logRow(last+1), func(row, value []byte) bool {
 		out.Items = append(out.Items, decode[logItem](b, value))
-		out.Number = binary.BigEndian.Uint64(row[len(row)-8:])
+		out.Number = numberOfLogRow(row)
 		out.HasMore = len(out.Items) == r.Limit
 		return !out.HasMore
 	})

@@ -31,6 +31,8 @@ type Engine interface {
 	Store() *Store
 	// Ready reports whether the node has caught up.
 	Ready() bool
+	// Done is closed when the engine has stopped.
+	Done() <-chan struct{}
 	// Members lists the known nodes, including this one.
 	Members() []source.Member
 	// Tables lists the tables that have a history.
@@ -45,6 +47,11 @@ type Engine interface {
 	State(t *Table) State
 	// IsAbsent reports whether readers find no value for a key.
 	IsAbsent(ctx context.Context, t *Table, key string) bool
+	// IsAhead reports whether the write of an edit has yet to arrive at this node.
+	IsAhead(t *Table, e *Edit) bool
+	// Origins tells a table from that of another cluster with the same TableID. It has one number for each of the clusters
+	// that have merged into this one, and at least one.
+	Origins(t *Table) []uint64
 	// Erasures returns the marks that a table has gained since State.Erasures had some value.
 	Erasures(t *Table, since uint64) []erasure.Named
 	// Stamper returns nil if the table's edits get no field stamps. The errors of its handlers name the edit being undone.
@@ -137,6 +144,7 @@ func (s *Service) dropUnused() error {
 	if !s.engine.Ready() {
 		return nil // it may not know all tables
 	}
+	s.store.wakeUnused(tables)
 	for _, id := range stored {
 		if !hasTable(tables, id) {
 			err = errors.Join(err, s.store.drop(id))

@@ -42,18 +42,19 @@ type Store struct {
 	// writeMu is held from the first read of a batch until it is written. Readers do not take it.
 	writeMu sync.Mutex
 
-	mu     sync.Mutex // guards what follows; taken after writeMu, and never held while the disk is used
-	disk   Disk
-	totals map[TableID]totals
-	recent recentRows
-	cache  *rowCache
+	mu      sync.Mutex // guards what follows; taken after writeMu, and never held while the disk is used
+	disk    Disk
+	totals  map[TableID]totals
+	recent  recentRows
+	cache   *rowCache
+	watches logWatches
 	// isDiscarded says that the rows on disk no longer count. The next write removes them.
 	isDiscarded bool
 }
 
 // NewStore returns a store without a disk. report gets the errors that fail no call.
 func NewStore(report func(error)) *Store {
-	return &Store{codec: record.NewCodec(), report: report, keyBytes: maxKeyBytes, totals: map[TableID]totals{}, cache: &rowCache{}}
+	return &Store{codec: record.NewCodec(), report: report, keyBytes: maxKeyBytes, totals: map[TableID]totals{}, cache: &rowCache{}, watches: logWatches{}}
 }
 
 // SetDisk replaces the disk. With nil, the store is empty and keeps nothing.
@@ -61,6 +62,7 @@ func (s *Store) SetDisk(d Disk) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.disk = d
+	s.watches.wakeAll()
 	s.forgetRowsLocked()
 	clear(s.totals)
 }
@@ -214,6 +216,9 @@ func (s *Store) finishLocked(b *batch, write func([]Change) error) error {
 	s.recent.note(b)
 	b.cache.note(b)
 	for id, t := range b.totals {
+		if t.LastNumber != s.totals[id].LastNumber {
+			s.watches.wake(id)
+		}
 		s.totals[id] = *t
 	}
 	return nil

@@ -191,6 +191,7 @@ func (k *keyHistory) evict(inOrder []*item, toFree classBytes, classOf func(*ite
 			return false
 		}
 		toFree[classOf(it)] -= it.freedBytes
+		k.noteDropped(it)
 		k.HasGap = k.HasGap || !it.IsFromBackup()
 		if it.IsUndo || it.Kind == Created {
 			k.Evicted = max(k.Evicted, it.Accepted)
@@ -258,6 +259,9 @@ func (k *keyHistory) removeIf(all []*item, goes func(*item) bool) {
 	isUsed := map[uint64]bool{}
 	for _, it := range all {
 		if goes(it) {
+			if k.table.isTooOld(it.Accepted) {
+				k.noteDropped(it)
+			}
 			k.b.remove(k.row(entryTag, it.encode()))
 			k.b.remove(k.row(idTag, it.ID[:]))
 			k.b.remove(k.table.ID.logRow(it.number))
