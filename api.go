@@ -134,6 +134,12 @@ type (
 	TrashQuery = kv.TrashQuery
 	// TrashPage is the result of [Node.Trash].
 	TrashPage = kv.TrashPage
+	// EditFeedQuery selects a page of a table's edits.
+	EditFeedQuery = kv.EditFeedQuery
+	// EditFeedPage is the result of [Node.Edits].
+	EditFeedPage = kv.EditFeedPage
+	// FeedEdit is an item of an [EditFeedPage].
+	FeedEdit = kv.FeedEdit
 	// OverlapReport is an item of the result of [Node.OverlapReports].
 	OverlapReport = kv.OverlapReport
 	// Person is a user, or a device without one.

@@ -67,7 +67,7 @@
 //   - Tables: [Node.CreateTable], [Node.AlterTable], [Node.Tables], [Node.ClearTable], [Node.DropTable]
 //   - Writing: [Node.Put], [Node.Set], [Node.Delete], [Node.DeleteMatching], [Node.Erase]
 //   - Editing: [Node.Modify], [Node.Save]
-//   - History: [Node.History], [Node.Undo], [Node.UndoAll], [Node.Trash]
+//   - History: [Node.History], [Node.Undo], [Node.UndoAll], [Node.Trash], [Node.Edits]
 //   - Updating: [Node.Update], [Node.Incr], [Node.Expire], [Node.Persist]
 //   - Reading: [Node.Get], [Node.Value], [Node.GetMany], [Node.Match], [Node.Scan], [Node.Count]
 //   - Watching: [Node.Watch], [Node.WatchSince]

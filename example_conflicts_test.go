@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"time"
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/plugins/examples"
@@ -510,4 +511,20 @@ func ExampleNode_Trash() {
 	}
 	fmt.Printf("%s\n", must(node.Get(ctx, "stock", "lamp")).Value)
 	// Output: {"price":2,"note":"red"}
+}
+
+func ExampleNode_Edits() {
+	ctx, node, done := withLamp()
+	defer done()
+
+	page := must(node.Edits(ctx, "stock", kvnode.EditFeedQuery{Wait: 30 * time.Second}))
+	for _, edit := range page.Edits {
+		fmt.Printf("%s %s %s\n", edit.Kind, edit.Key, edit.Value)
+	}
+	// A back end now saves page.Next, and passes it as After.
+
+	// Unordered output:
+	// create lamp {"price":20,"note":""}
+	// edit lamp {"price":2,"note":""}
+	// edit lamp {"price":2,"note":"red"}
 }

@@ -265,6 +265,11 @@ func (n *Node) DismissOverlapReports(ctx context.Context, of Person, reports ...
 	return partsOf(n).DismissOverlapReports(ctx, of, reports...)
 }
 
+// Edits returns the next page of a table's edits, each of which it delivers at least once; see [kv.EditFeed].
+func (n *Node) Edits(ctx context.Context, table string, q EditFeedQuery) (EditFeedPage, error) {
+	return partsOf(n).Edits(ctx, table, q)
+}
+
 // Trash lists the deleted keys in order, each with the delete to undo.
 func (n *Node) Trash(ctx context.Context, table string, q TrashQuery) (TrashPage, error) {
 	return partsOf(n).Trash(ctx, table, q)

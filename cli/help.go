@@ -34,7 +34,7 @@ type topic struct{ title, commands string }
 func topics() []topic {
 	return []topic{
 		{"Read and write", "put get edit del incr expire persist match scan watch txn call query lock pending"},
-		{"History", "history undo trash"},
+		{"History", "history undo trash edits"},
 		{"Tables and backups", "table content backup restore redis"},
 		{"Conflicts and their handlers", "explain conflict plugin"},
 		{"Users and sharing", "user space whoami"},

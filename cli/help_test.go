@@ -106,7 +106,7 @@ func shortened(example string) string {
 // isForScripts reports whether an example runs forever or needs its own directory. Scripts test those.
 func isForScripts(words []string) bool {
 	line := strings.Join(words, " ") + " "
-	return slices.ContainsFunc([]string{"start", "backup ls", "cluster health", "demo", "watch", "plugin new", "plugin build", "user", "space", "cert", "txn", "call", "query", "lock", "pending", "redis", "edit", "history", "undo", "trash", "conflict restore", "table copy", "table index", "table transform", "table shards", "cluster voters", "cluster recover", "cluster adopt"}, func(command string) bool {
+	return slices.ContainsFunc([]string{"start", "backup ls", "cluster health", "demo", "watch", "plugin new", "plugin build", "user", "space", "cert", "txn", "call", "query", "lock", "pending", "redis", "edit", "history", "undo", "trash", "edits", "conflict restore", "table copy", "table index", "table transform", "table shards", "cluster voters", "cluster recover", "cluster adopt"}, func(command string) bool {
 		return strings.HasPrefix(line, "kvnode "+command+" ")
 	})
 }

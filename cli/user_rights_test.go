@@ -247,6 +247,10 @@ func (stubbedStore) Trash(context.Context, string, kv.TrashQuery) (kv.TrashPage,
 	return kv.TrashPage{}, nil
 }
 
+func (stubbedStore) Edits(context.Context, string, kv.EditFeedQuery) (kv.EditFeedPage, error) {
+	return kv.EditFeedPage{}, nil
+}
+
 func (stubbedStore) Voters(context.Context) (kv.Voters, error) { return kv.Voters{}, nil }
 
 func (stubbedStore) SetVoters(context.Context, []string) error { return nil }
@@ -351,7 +355,7 @@ func commandTries(t *testing.T, tr *trial) map[string]try {
 	operands := map[string]string{
 		"put": "carts k v", "get": "carts k", "del": "carts k", "del --match": "k* carts --yes", "incr": "carts k", "expire": "carts k 1h", "persist": "carts k",
 		"match": "carts *", "scan": "carts", "watch": "carts", "explain": "carts k", "txn": "put carts k v", "txn get": "carts k",
-		"call": "carts next k", "query": "carts next k", "history": "carts k", "undo": "carts k c0c0", "trash": "carts",
+		"call": "carts next k", "query": "carts next k", "history": "carts k", "undo": "carts k c0c0", "trash": "carts", "edits": "carts",
 		"table create": "carts", "table ls": "", "table info": "carts", "table alter": "carts --ack one", "table clear": "carts", "table drop": "carts",
 		"del --erase": "carts k", "table clear --erase": "carts",
 		"del --value": "v carts k", "table index add": "carts f --no-wait", "table index ls": "carts", "table index drop": "carts f", "table transform": "carts next --no-wait",

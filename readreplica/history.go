@@ -61,3 +61,20 @@ func (r *Replica) RestoreEdit(ctx context.Context, report kv.OverlapReport) (cha
 func (r *Replica) Trash(ctx context.Context, table string, q kv.TrashQuery) (kv.TrashPage, error) {
 	return forward(ctx, r, func(c *rest.Client) (kv.TrashPage, error) { return c.Trash(ctx, table, q) })
 }
+
+// Edits asks the core, and waits until the copy has the page's edits; see [kv.EditFeed]. It returns kv.ErrNotReady if the copy
+// does not get them in time.
+func (r *Replica) Edits(ctx context.Context, table string, q kv.EditFeedQuery) (kv.EditFeedPage, error) {
+	core, client, err := r.awaitCore(ctx, anyTable)
+	if err != nil {
+		return kv.EditFeedPage{}, err
+	}
+	page, err := client.Edits(ctx, table, q)
+	if err == nil {
+		err = r.follower.SyncEdits(ctx, core, table)
+	}
+	if err != nil {
+		return kv.EditFeedPage{}, err
+	}
+	return page, nil
+}

@@ -111,6 +111,7 @@ func TestEveryWriteSyncsEvenAfterAConflict(t *testing.T) {
 	reads := strings.Fields(`AwaitReady AwaitTables Blocks CallQuery CheckContent Close Conflict Conflicts ContentStatus Count Get GetMany HandlerLog
 		LockHolder Match Members OpenSibling OpenValue Plugin Plugins ReadReplicaPage ReadReplicas Ready ReadyPeer Replay Scan ScanPage SetLogin Shadow Shards Sites Staleness Status Sync
 		Table Tables Value VerifyContent View Watch WatchLock WatchSince History Revision Trash Version OverlapReports`)
+	reads = append(reads, "Edits")                 // it syncs only before it returns a page
 	reads = append(reads, "DismissOverlapReports") // the copy has no reports
 	require.Subset(t, methodNames[*readreplica.Replica](), reads)
 	r, core := openAtFakeCore(t, func(_ *fakeCore, w http.ResponseWriter) {

@@ -110,6 +110,19 @@ func (c *Client) Trash(ctx context.Context, table string, q kv.TrashQuery) (kv.T
 	return body.Page()
 }
 
+// Edits implements [kv.EditFeed].
+func (c *Client) Edits(ctx context.Context, table string, q kv.EditFeedQuery) (kv.EditFeedPage, error) {
+	query := historyPageQuery(q.After, q.Limit)
+	if q.Wait != 0 {
+		query.Set(httpwire.ParamWait, q.Wait.String())
+	}
+	var body httpwire.EditFeedJSON
+	if _, err := c.call(ctx, request{method: http.MethodGet, path: tablePath(table, "/edits"), query: query}, &body); err != nil {
+		return kv.EditFeedPage{}, err
+	}
+	return body.Page()
+}
+
 // callOnEdit sends a request whose path is relative to that of an edit.
 func (c *Client) callOnEdit(ctx context.Context, r request, table, key, id string, answer any) error {
 	if id == "" {

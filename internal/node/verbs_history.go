@@ -53,6 +53,15 @@ func (n *Node) Trash(ctx context.Context, table string, q kv.TrashQuery) (kv.Tra
 	return h.Trash(ctx, table, q)
 }
 
+// Edits implements the method of kvnode.Node.
+func (n *Node) Edits(ctx context.Context, table string, q kv.EditFeedQuery) (kv.EditFeedPage, error) {
+	h, err := n.historyOf(ctx, table)
+	if err != nil {
+		return kv.EditFeedPage{}, err
+	}
+	return h.Edits(ctx, table, q)
+}
+
 // Version implements the method of kvnode.Node.
 func (n *Node) Version(ctx context.Context, table, key string, q kv.VersionQuery) ([]byte, error) {
 	h, err := n.historyOf(ctx, table)

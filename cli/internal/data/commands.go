@@ -3,7 +3,7 @@
 //   - write.go has put and del, and update.go has incr, expire and persist.
 //   - get.go, scan.go (also match), watch.go, txn.go and explain.go have the commands of those names.
 //   - edit.go has edit, and edit_session.go runs its editor.
-//   - history.go has history, undo and trash.
+//   - history.go has history, undo and trash, and edits.go has edits.
 //   - call.go has call and query, and call_all.go has 'call --all'.
 //   - scan_index.go has the flags that read an index, and bag.go has 'del --value' and prints a
 //     bag's values.
@@ -35,6 +35,6 @@ func Commands(s *shell.Shell) []*cli.Command {
 	return []*cli.Command{
 		sh.putCommand(), sh.getCommand(), sh.editCommand(), sh.delCommand(), sh.incrCommand(), sh.expireCommand(), sh.persistCommand(),
 		sh.matchCommand(), sh.scanCommand(), sh.watchCommand(), sh.txnCommand(), sh.callCommand(), sh.queryCommand(), sh.explainCommand(),
-		sh.historyCommand(), sh.undoCommand(), sh.trashCommand(),
+		sh.historyCommand(), sh.undoCommand(), sh.trashCommand(), sh.editsCommand(),
 	}
 }

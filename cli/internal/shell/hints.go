@@ -26,7 +26,7 @@ const writeCaveat = "; a write may have been applied: read it back before you re
 
 // IsReadOnly reports whether the commands of this name, at any level, never write.
 func IsReadOnly(command string) bool {
-	return slices.Contains([]string{"get", "match", "scan", "count", "watch", "query", "explain", "ls", "info", "show", "logs", "status", "members", "sites", "replicas", "wait", "health", "backup", "check", "keys", "trash", "invitations"}, command)
+	return slices.Contains([]string{"get", "match", "scan", "count", "watch", "query", "explain", "ls", "info", "show", "logs", "status", "members", "sites", "replicas", "wait", "health", "backup", "check", "keys", "trash", "edits", "invitations"}, command)
 }
 
 // hint is hintFor without the writeCaveat if the command is read-only, and without advice on

@@ -55,6 +55,51 @@ func (j RevisionJSON) Revision() (kv.Revision, error) {
 	return kv.Revision{Edit: j.Edit, Base: base, Value: value}, cmp.Or(baseErr, valueErr)
 }
 
+// EditFeedJSON is a kv.EditFeedPage in JSON.
+type EditFeedJSON struct {
+	Edits []FeedEditJSON `json:"edits"`
+	Next  string         `json:"next"`
+	More  bool           `json:"more"`
+	Gap   bool           `json:"gap"`
+}
+
+// FeedEditJSON is a kv.FeedEdit in JSON.
+type FeedEditJSON struct {
+	KeyJSON
+	RevisionJSON
+
+	Ahead bool `json:"ahead,omitempty"`
+}
+
+// NewFeedEditJSON encodes an edit of a feed.
+func NewFeedEditJSON(e *kv.FeedEdit) FeedEditJSON {
+	return FeedEditJSON{NewKeyJSON(e.Key), NewRevisionJSON(e.Revision), e.Ahead}
+}
+
+// NewEditFeedJSON encodes a page of a feed.
+func NewEditFeedJSON(page kv.EditFeedPage) EditFeedJSON {
+	j := EditFeedJSON{Edits: make([]FeedEditJSON, len(page.Edits)), Next: page.Next, More: page.More, Gap: page.Gap}
+	for i := range page.Edits {
+		j.Edits[i] = NewFeedEditJSON(&page.Edits[i])
+	}
+	return j
+}
+
+// Page converts j to a kv.EditFeedPage.
+func (j EditFeedJSON) Page() (kv.EditFeedPage, error) {
+	page := kv.EditFeedPage{Edits: make([]kv.FeedEdit, len(j.Edits)), Next: j.Next, More: j.More, Gap: j.Gap}
+	for i := range j.Edits {
+		e := &j.Edits[i]
+		key, keyErr := joinBytes("key", e.Key, e.KeyBase64)
+		revision, err := e.Revision()
+		if err := cmp.Or(keyErr, err); err != nil {
+			return kv.EditFeedPage{}, err
+		}
+		page.Edits[i] = kv.FeedEdit{Revision: revision, Key: string(key), Ahead: e.Ahead}
+	}
+	return page, nil
+}
+
 // TrashJSON is a kv.TrashPage in JSON.
 type TrashJSON struct {
 	Keys    []DeletedKeyJSON `json:"keys"`

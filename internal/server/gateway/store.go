@@ -28,6 +28,7 @@ type Store interface {
 	clusterReporter
 
 	kv.BulkUndoer
+	kv.EditFeed
 	kv.EditRestorer
 	kv.HistoryStore
 	kv.Indexer

@@ -5,7 +5,7 @@ import (
 )
 
 // Verb identifies an operation of the store, and has a row in verbRules. Most are named after their method of [View].
-// OpenConflicts is a scan for the keys that have siblings. History also covers Revision and Trash, and Undo covers UndoAll.
+// OpenConflicts is a scan for the keys that have siblings. History also covers Revision, Trash and Edits, and Undo covers UndoAll.
 type Verb int
 
 // The verbs. Nobody may use the zero Verb.

@@ -56,6 +56,25 @@ func (v View) Trash(ctx context.Context, table string, q kv.TrashQuery) (page kv
 	return page, err
 }
 
+// Edits implements [Store]. It needs the right to read all keys. An end user's other reads do not wait for it.
+func (v View) Edits(ctx context.Context, table string, q kv.EditFeedQuery) (kv.EditFeedPage, error) {
+	if err := v.checkQuery(ctx, History, table, kv.Query{}); err != nil {
+		return kv.EditFeedPage{}, err
+	}
+	if err := v.readInTurn(ctx, func() (time.Duration, error) { return 0, nil }); err != nil {
+		return kv.EditFeedPage{}, err
+	}
+	page, err := v.gateway.store.Edits(ctx, table, q)
+	if v.user.IsEndUser() {
+		var spent time.Duration
+		for i := range page.Edits {
+			spent += timePerEdit + time.Duration(len(page.Edits[i].Base)+len(page.Edits[i].Value))*timePerByte
+		}
+		v.gateway.users.ChargeCPU(v.limited(), spent)
+	}
+	return page, err
+}
+
 // readInTurn runs an end user's reads one at a time, and charges for them.
 func (v View) readInTurn(ctx context.Context, read func() (spent time.Duration, _ error)) error {
 	if !v.user.IsEndUser() {

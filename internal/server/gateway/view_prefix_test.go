@@ -38,13 +38,18 @@ func TestOtherMethodsIgnoreRightsOnPrefixes(t *testing.T) {
 			if !slices.Contains([]string{
 				"Get", "GetMany", "ValueRead", "OpenValue", "OpenSibling", "Put", "PutFrom", "Delete", "Erase", "ErasePrefix", "Table",
 				"Match", "Scan", "ScanReadable", "Page", "Count", "Watch", "WatchSince", "Subscribe", "History", "Revision", "Undo", "UndoAll", "Trash",
-				"Version", "GoBack", "RestoreEdit",
+				"Version", "GoBack", "RestoreEdit", "Edits",
 			}, method) {
 				want, got := call(t.Context(), without, method), call(t.Context(), with, method)
 				require.True(t, reflect.DeepEqual(want, got), "%s: %v instead of %v", method, got, want)
 			}
 		}
 	}
+}
+
+func TestFeedOfEditsNeedsMoreThanAPrefix(t *testing.T) {
+	t.Parallel()
+	require.ErrorIs(t, call(t.Context(), viewWith(t, describingStore{}, "write: ['t:a/', '*:a/']"), "Edits"), access.ErrForbidden)
 }
 
 // errorsOfNamedKeys reads the keys and writes them. A trapStore makes it return errReached.

@@ -94,7 +94,7 @@ func requirements() []requirement {
 	return []requirement{
 		{"read: [t]", []string{"admin: [other]"}, []string{
 			"Get", "GetMany", "Match", "Scan", "ScanReadable", "Page", "Count", "Explain", "Subscribe", "CallQuery", "Table", "Shadow",
-			"History", "Revision", "Trash", "Version",
+			"History", "Revision", "Trash", "Version", "Edits",
 			"OpenValue", "OpenSibling", "CheckContent", "VerifyContent", "Shards", "ScanRedis", "ValueRead",
 		}},
 		{"write: [t]", []string{"read: ['*'], admin: [other]"}, []string{

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
+	"strconv"
 	"time"
 
 	"github.com/kvnode/kvnode/internal/model/httpwire"
@@ -23,6 +24,9 @@ func (s *Server) registerHistory() {
 		handle: s.undoAll, query: []string{"user", "since", "prefix", "key", "group", "preview", "after"}, noBody: true,
 	})
 	s.on("GET /v1/tables/{table}/trash", gateway.History, route{handle: s.trash, selects: selectedByPrefix, query: []string{"prefix", "after", "limit"}})
+	s.on("GET /v1/tables/{table}/edits", gateway.History, route{
+		handle: s.edits, selects: selectsAll, query: []string{"after", httpwire.ParamWait, "limit"}, stream: true, awaitsCopy: true,
+	})
 }
 
 func withKeyParam(handle handler) handler {
@@ -35,6 +39,8 @@ func withKeyParam(handle handler) handler {
 }
 
 func selectedByPrefix(r *http.Request) kv.Query { return kv.Query{Prefix: r.URL.Query().Get("prefix")} }
+
+func selectsAll(*http.Request) kv.Query { return kv.Query{} }
 
 func historyLimitParam(r *http.Request) (int, error) {
 	limit, err := uintParam(r, "limit")
@@ -157,4 +163,35 @@ func (s *Server) trash(w *responseWriter, r *http.Request) error {
 		return err
 	}
 	return writeJSON(w, httpwire.NewTrashJSON(page))
+}
+
+func (s *Server) edits(w *responseWriter, r *http.Request) (err error) {
+	q := kv.EditFeedQuery{After: r.URL.Query().Get("after")}
+	if q.Limit, err = historyLimitParam(r); err != nil {
+		return err
+	}
+	if q.Wait, err = editFeedWaitParam(r); err != nil {
+		return err
+	}
+	page, err := w.store().Edits(r.Context(), r.PathValue("table"), q)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, httpwire.NewEditFeedJSON(page))
+}
+
+// editFeedWaitParam takes a duration, or a number of seconds.
+func editFeedWaitParam(r *http.Request) (time.Duration, error) {
+	if !r.URL.Query().Has(httpwire.ParamWait) {
+		return 0, nil
+	}
+	text := r.URL.Query().Get(httpwire.ParamWait)
+	if _, err := strconv.ParseFloat(text, 64); err == nil {
+		text += "s"
+	}
+	wait, err := time.ParseDuration(text)
+	if err != nil || wait < 0 || wait > kv.MaxEditFeedWait {
+		return 0, fmt.Errorf("%w: wait is a duration such as 30s, of at most %v", rest.ErrBadRequest, kv.MaxEditFeedWait)
+	}
+	return wait, nil
 }

@@ -757,6 +757,26 @@ paths:
             application/json:
               schema: {$ref: "#/components/schemas/Trash"}
         default: {$ref: "#/components/responses/Problem"}
+  /v1/tables/{table}/edits:
+    parameters: [{$ref: "#/components/parameters/table"}]
+    get:
+      operationId: edits
+      summary: Get the next edits of a table with a history
+      description: |
+        Each edit that the node's history gets is delivered at least once, in no promised order, and is identified by its
+        key and ID. Save `next` after acting on the page. Any node accepts it, but another one may repeat edits. It needs
+        the right to read the whole table. A cursor that is damaged, or of another table, is `bad_token`.
+      parameters:
+        - {name: after, in: query, schema: {type: string}, description: "`next` of the previous page, or `now` to skip all edits so far without waiting. Without it, the page starts at the oldest edit"}
+        - {name: wait, in: query, schema: {type: string}, description: "How long to wait for an edit if there is none: seconds, or a duration such as `30s`, up to `2m`"}
+        - {$ref: "#/components/parameters/historyLimit"}
+      responses:
+        "200":
+          description: A page of edits. It also ends once it has 2 MiB of values.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/EditFeed"}
+        default: {$ref: "#/components/responses/Problem"}
   /v1/tables/{table}/explain:
     parameters: [{$ref: "#/components/parameters/table"}]
     get:
@@ -3450,7 +3470,7 @@ components:
     Revision:
       type: object
       required: [id, time, kind, places]
-      properties:
+      properties: &revisionProperties
         <<: *editProperties
         base: {type: string, description: "What the author saw. It is absent for a creation, and if no node knew it."}
         base_base64: {type: string, format: byte}
@@ -3459,6 +3479,23 @@ components:
         version: {type: string, description: "What the key was, if that was asked for. It is absent if the key was."}
         version_base64: {type: string, format: byte}
         changes: {type: array, items: {$ref: "#/components/schemas/Difference"}, description: The first 100 differences between base and value}
+    EditFeed:
+      type: object
+      required: [edits, next, more, gap]
+      properties:
+        edits:
+          type: array
+          items:
+            type: object
+            required: [id, time, kind, places]
+            properties:
+              <<: *revisionProperties
+              key: {type: string}
+              key_base64: {type: string, format: byte}
+              ahead: {type: boolean, description: "The edit has not reached the node's table within five seconds, so a read there may lack it"}
+        next: {type: string, description: The `after` of the next page. It is never empty.}
+        more: {type: boolean, description: The node has further edits already}
+        gap: {type: boolean, description: "Edits may have been missed: the table was restored or created again, the cursor is older than the history, or a full history has dropped unread edits"}
     Difference:
       type: object
       description: A change that is shortened for people. Its form may change.

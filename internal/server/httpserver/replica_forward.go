@@ -37,6 +37,8 @@ type forwardedRequest struct {
 	replicaHeader string
 	// isRead says that the request changes nothing, and so needs no sync.
 	isRead bool
+	// awaitsCopy is that of the route.
+	awaitsCopy bool
 	// table is the one that a write changes, or empty for any.
 	table string
 	// core is where the request was sent. If it is set beforehand, no other core is tried.
@@ -48,7 +50,7 @@ type forwardedRequest struct {
 // forwarding returns a handler that forwards a route's requests.
 func (s *replicaServer) forwarding(verb gateway.Verb, rt route) handler {
 	return func(w *responseWriter, r *http.Request) error {
-		return s.forward(w, r, &forwardedRequest{verb: verb, isRead: rt.readOnly, table: r.PathValue("table")})
+		return s.forward(w, r, &forwardedRequest{verb: verb, isRead: rt.readOnly, awaitsCopy: rt.awaitsCopy, table: r.PathValue("table")})
 	}
 }
 
@@ -70,6 +72,9 @@ func (s *replicaServer) forward(w *responseWriter, r *http.Request, f *forwarded
 		}
 		if !f.isRead && (wantsSync || !hasParam(r, httpwire.ParamSync)) && !s.follower.SyncWrite(r.Context(), f.core, f.table) {
 			resp.Header.Set(httpwire.HeaderLate, "true")
+		}
+		if f.awaitsCopy && resp.StatusCode == http.StatusOK {
+			return s.follower.SyncEdits(r.Context(), f.core, f.table)
 		}
 		if f.inspect == nil {
 			return nil

@@ -66,6 +66,8 @@ type route struct {
 	isOfDevice bool
 	// selects, if set, returns the keys that a request reads. A right on a prefix must cover them.
 	selects func(r *http.Request) kv.Query
+	// awaitsCopy routes are reads that a read replica answers only once its copy has what its node had.
+	awaitsCopy bool
 	// needsTable routes need the role read on the whole table and are closed to end users, although their verb is not.
 	needsTable bool
 }

@@ -69,7 +69,7 @@ func classifyRoutes() map[string]endUserRoute {
 		withinPrefixes: `GET T/keys/{key}, PUT T/keys/{key}, DELETE T/keys/{key}, GET T/keys, PUT T/keys, DELETE T/keys,
 			POST T/entries, POST T/entries/get, POST T/entries/delete, GET T/entries, GET T/scan, GET T/count, GET T/tree, GET T/watch,
 			GET T/history, GET T/history/{id}, POST T/history/{id}/undo, POST T/history/{id}/go-back, POST T/restore-edit,
-			POST T/undo, GET T/trash`,
+			POST T/undo, GET T/trash, GET T/edits`,
 		filtered: `GET /healthz, GET /readyz, GET /statusz, GET /v1/statusz, GET /v1/user, GET /v1/whoami, GET /v1/tables, GET T, GET T/conflicts,
 			GET /v1/conflicts, GET /v1/conflicts/{id}, GET /v1/conflicts/{id}/choices, POST /v1/conflicts/{id}/resolve, GET /v1/overlaps, POST /v1/overlaps/dismiss,
 			POST /v1/feed, POST /v1/feed/{id}/sync, GET /v1/feed/{id}/entry, POST /v1/feed/{id}/entry, POST /v1/feed/{id}/poll,

@@ -166,6 +166,14 @@ func (f *Follower) SyncWrite(ctx context.Context, core Core, name string) (isSho
 	return isShown
 }
 
+// SyncEdits is SyncWrite for a page of edits, whose consumer will read their keys from the copy.
+func (f *Follower) SyncEdits(ctx context.Context, core Core, name string) error {
+	if f.SyncWrite(ctx, core, name) {
+		return nil
+	}
+	return reword.As("replica not ready: its copy does not have these edits yet: ask again with the same cursor, or at a node", kv.ErrNotReady)
+}
+
 // NumLateWrites counts the calls of SyncWrite that have returned false.
 func (f *Follower) NumLateWrites() uint64 { return f.numLate.Load() }
 

@@ -8,6 +8,7 @@ import (
 	"io"
 	"iter"
 	"os"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -53,6 +54,20 @@ func makeThreeWay(f *fixture) error {
 		return nil
 	}
 	return err
+}
+
+// startHistory gives the table a history with one creation, if its kind can have one.
+func startHistory(f *fixture) error {
+	if !reflect.DeepEqual(f.kind.options, kv.TableOptions{Storage: kv.OnDisk}) {
+		return nil // see TestTablesWithoutAHistoryRefuseItsVerbs
+	}
+	if err := f.node.DropTable(f.ctx, f.table); err != nil {
+		return err
+	}
+	if _, err := f.node.CreateTable(f.ctx, f.table, kv.TableOptions{Documents: true, History: "1d"}); err != nil {
+		return err
+	}
+	return f.node.Set(f.ctx, f.table, "n", []byte("41"))
 }
 
 type via struct {
@@ -294,6 +309,10 @@ func updateVerbs() []verb {
 			}
 			return s.Save(f.ctx, f.table, seen, []byte("APPLE"))
 		},
+	}, {
+		name: "follow the edits, in a table with a history", method: "Edits", command: "edits $TABLE", want: "create", prepare: startHistory,
+		library: func(f *fixture) (any, error) { return f.node.Edits(f.ctx, f.table, kv.EditFeedQuery{}) },
+		http:    func(f *fixture) (any, error) { return f.client.Edits(f.ctx, f.table, kv.EditFeedQuery{}) },
 	}, {
 		name: "update a key with a Go function", method: "Update", after: "a=APPLE b=berry n=41",
 		library: func(f *fixture) (any, error) { return f.node.Update(f.ctx, f.table, "a", upper) },
