@@ -90,6 +90,28 @@ class History(Scenario):
         table.save(deleted.entry, till.value)
         self.assertEqual(table.get("k").json(), {"n": 99})
 
+    def test_the_feed_has_each_edit_and_continues_at_its_cursor(self):
+        table = self.table
+        table.put("skipped", {})
+        start = table.edits(after="now")
+        self.write(b"\xff", {"n": 1}, {"n": 2})
+        table.delete(b"\xff")
+        first = table.edits(after=start.next, limit=2)
+        created, changed = first.edits
+        self.assertEqual((start.edits, first.more, first.gap), ([], True, False))
+        self.assertEqual((created.key, created.before.exists, created.ahead), (b"\xff", False, False))
+        self.assertEqual((changed.before.json(), changed.after.json(), changed.places), ({"n": 1}, {"n": 2}, ["/n"]))
+        last = table.edits(after=first.next, wait="30s")
+        self.assertEqual(([edit.kind for edit in last.edits], last.more), (["delete"], False))
+        self.assertEqual(table.edits(after=last.next, wait=0.01).edits, [])
+        self.assertEqual(table.edits().edits[0].key, "skipped")
+
+        table.alter(history="none")
+        table.alter(history="1d")
+        self.assertTrue(table.edits(after=last.next).gap)
+        with self.fails(KvnodeError, "bad_token"):
+            self.new_table(documents=True, history="1d").edits(after=last.next)
+
     def test_errors(self):
         with self.fails(NotFoundError, "not_found"):
             self.table.revision("k", "abcd")

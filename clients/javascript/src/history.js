@@ -83,6 +83,16 @@ export class Revision extends Edit {
   }
 }
 
+/** FeedEdit is an edit in a page of `Table.edits`. */
+export class FeedEdit extends Revision {
+  /** @param {Record<string, any>} json */
+  constructor(json) {
+    super(json);
+    /** @type {boolean} The edit has not reached the node's table within five seconds, so a read there may lack it. */
+    this.ahead = json.ahead ?? false;
+  }
+}
+
 /** UndoneKey says what undoing many edits has done to a key, or would do. */
 export class UndoneKey {
   /** @param {Record<string, any>} json */

@@ -7,7 +7,7 @@ export {
   AccessError, CommittedError, ConflictError, FunctionError, KvnodeError, LockHeldError, LockLostError, NotFoundError,
   OutcomeUnknownError, PartialWriteError, StaleContextError, UnavailableError, UnconfirmedSaveError,
 } from "./errors.js";
-export { Edit, EditGroup, Revision, UndoneKey, UndoReport } from "./history.js";
+export { Edit, EditGroup, FeedEdit, Revision, UndoneKey, UndoReport } from "./history.js";
 export { Lock } from "./lock.js";
 export { Reply } from "./reply.js";
 export { Spaces } from "./spaces.js";

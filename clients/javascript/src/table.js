@@ -3,7 +3,7 @@ import { editedBytes } from "./digits.js";
 import { bytesField, dataField, isData, pathSegment, toBase64, toBytes, toInteger, valueBytes } from "./encoding.js";
 import { decodePage, decodeWritten, Entry, entryOfRead, isUnresolved, requireValue, unresolvedError } from "./entry.js";
 import { ConflictError, KvnodeError, LockLostError, NotFoundError, UnavailableError } from "./errors.js";
-import { TableHistory } from "./history.js";
+import { FeedEdit, TableHistory } from "./history.js";
 import { encodeIdempotencyKey, newIdempotencyKey } from "./idempotency.js";
 import { acquire } from "./lock-acquire.js";
 import { LockKey } from "./lock-key.js";
@@ -433,6 +433,26 @@ export class Table extends TableHistory {
     // If the glob is one key, that may have just been read.
     const values = new WatchedValues(isData(query.key) ? this.#transport.remembered.get(this.name, query.key) : undefined);
     return Watch.open(this.#transport, `${this.#path}/watch`, query, values);
+  }
+
+  /**
+   * Returns the next edits of a table with a history. Each is delivered at least once, in no promised order, and is
+   * identified by its key and ID. It may have lost a merge, so read its key before acting on it.
+   *
+   * `after` is `next` of the previous page, from any node: save that after acting on the page. Without it the feed
+   * starts at the oldest edit, and "now" skips to the end. `wait` is how long to wait for an edit, in seconds or as a
+   * duration of up to "2m". `more` says that the node has further edits already. `gap` says that edits may have been
+   * missed, so go through the table's keys.
+   * @example const { edits, next, gap } = await orders.edits({ after: cursor, wait: "30s" })
+   * @param {Abortable & {after?: string, wait?: number | string, limit?: number}} [options]
+   * @returns {Promise<{edits: FeedEdit[], next: string, more: boolean, gap: boolean}>}
+   */
+  async edits({ after, wait, limit, signal, ...rest } = {}) {
+    refuseUnknown(rest);
+    checkLimit(limit);
+    const query = withoutNull({ after, wait, limit });
+    const page = await this.#send("GET", "/edits", { query, unqueued: Boolean(wait), signal });
+    return { ...page, edits: page.edits.map((/** @type {object} */ json) => new FeedEdit(json)) };
   }
 
   /**

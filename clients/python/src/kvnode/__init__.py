@@ -13,7 +13,9 @@ from ._errors import (
     AccessError, CommittedError, ConflictError, FunctionError, KvnodeError, LockHeldError, LockLostError,
     NotFoundError, OutcomeUnknownError, PartialWriteError, StaleContextError, UnavailableError, UnconfirmedSaveError,
 )
-from ._history import Difference, Edit, EditGroup, EditPage, Revision, Undone, UndoneKey, UndoReport
+from ._history import (
+    Difference, Edit, EditFeedPage, EditGroup, EditPage, FeedEdit, Revision, Undone, UndoneKey, UndoReport,
+)
 from ._identity import Grant, HeldPrefix, Identity
 from ._lock_record import LockHolder
 from ._management import Handler, Index, Job, PluginInfo
@@ -25,12 +27,11 @@ from ._sites import Site, SiteRisk
 
 __all__ = [
     "AccessError", "Author", "Change", "Client", "CommittedError", "Condition", "Conflict", "ConflictError", "Content",
-    "Data", "Deleted", "Difference", "Edit", "EditGroup", "EditPage", "Entry", "ErasedUser", "FunctionError", "Grant",
-    "Handler", "HeldPrefix", "Identity", "Index", "Invitation", "Job", "KvnodeError", "Lock", "LockHeldError", "LockHolder",
-    "LockLostError", "LockWatch", "Member", "NotFoundError", "OpenConflict", "OutcomeUnknownError",
-    "OverlapReport", "OverlapSide", "Page",
-    "PartialWriteError", "PluginInfo", "Query", "ReadOptions", "Reply", "Revision", "Settlement", "Sibling", "Site",
-    "SiteRisk", "Space", "Spaces", "StaleContextError", "State", "Step", "Table", "TableOptions", "Txn", "TxnResult",
-    "UnavailableError", "UnconfirmedSaveError", "UndoReport", "Undone", "UndoneKey", "Value", "Watch",
-    "WriteOptions", "Written",
+    "Data", "Deleted", "Difference", "Edit", "EditFeedPage", "EditGroup", "EditPage", "Entry", "ErasedUser", "FeedEdit",
+    "FunctionError", "Grant", "Handler", "HeldPrefix", "Identity", "Index", "Invitation", "Job", "KvnodeError", "Lock",
+    "LockHeldError", "LockHolder", "LockLostError", "LockWatch", "Member", "NotFoundError", "OpenConflict",
+    "OutcomeUnknownError", "OverlapReport", "OverlapSide", "Page", "PartialWriteError", "PluginInfo", "Query",
+    "ReadOptions", "Reply", "Revision", "Settlement", "Sibling", "Site", "SiteRisk", "Space", "Spaces",
+    "StaleContextError", "State", "Step", "Table", "TableOptions", "Txn", "TxnResult", "UnavailableError",
+    "UnconfirmedSaveError", "UndoReport", "Undone", "UndoneKey", "Value", "Watch", "WriteOptions", "Written",
 ]

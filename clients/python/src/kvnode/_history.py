@@ -91,6 +91,31 @@ class EditPage:
     as_of: str | None = None
 
 
+class FeedEdit(Revision):
+    """An edit in a page of Table.edits.
+
+    `ahead` says that it has not reached the node's table within five seconds, so a read there may lack it.
+    """
+
+    def __init__(self, raw: dict[str, Any]) -> None:
+        super().__init__(raw)
+        self.ahead: bool = raw.get("ahead", False)
+
+
+@dataclass(frozen=True)
+class EditFeedPage:
+    """A page of Table.edits.
+
+    `next` is the cursor to pass as `after`. `more` says that the node has further edits already. `gap` says that edits
+    may have been missed, so go through the table's keys.
+    """
+
+    edits: list[FeedEdit]
+    next: str
+    more: bool
+    gap: bool
+
+
 @dataclass(frozen=True)
 class Undone:
     """The ID of an undo, and the number of nodes that had applied it."""

@@ -37,6 +37,7 @@ class Request:
     timeout: float | None = None  # overrides the client's
     is_urgent: bool = False  # send it once, at once, and rely on its timeout instead of health checks
     waits_for_job: bool = False  # it may take long, so it does not count as in flight
+    wait_seconds: float = 0  # the node may hold it back for so long; that is added to the timeout, and takes no slot
 
     def with_json(self, body: object) -> "Request":
         self.body = json.dumps(body, allow_nan=False).encode()

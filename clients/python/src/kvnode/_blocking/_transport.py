@@ -107,6 +107,8 @@ class Transport:
 
     def _prepare(self, request: Request) -> Request:
         request.timeout = request.timeout or self._timeout
+        if request.timeout:
+            request.timeout += request.wait_seconds
         return request
 
     def _run(self, call: "_Call") -> Reply:
@@ -153,7 +155,8 @@ class _Call:
         is_strong: IsStrong | None = None, chunks: Iterator[bytes] | None = None,
     ) -> None:
         self.is_urgent = request.is_urgent
-        self.is_limited = not (request.stream or request.is_urgent or request.waits_for_job or chunks)
+        may_take_long = request.stream or request.waits_for_job or request.wait_seconds or chunks
+        self.is_limited = not (may_take_long or request.is_urgent)
         self.author: str | None = None  # the Authorization header of the first attempt
         self._request = request
         self._retry_timeout = retry_timeout

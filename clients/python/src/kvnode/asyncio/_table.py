@@ -16,7 +16,7 @@ from .._encoding import (
     to_base64, to_bytes, value_bytes,
 )
 from .._errors import ConflictError, KvnodeError, NotFoundError, UnavailableError
-from .._history import Edit, EditPage, Revision, Undone, UndoneKey, UndoReport
+from .._history import Edit, EditFeedPage, EditPage, FeedEdit, Revision, Undone, UndoneKey, UndoReport
 from .._lock_record import LockHolder
 from .._management import Handler, Index, Job
 from .._options import Ack, HandlerConfig, MergeMode, Pattern, Query, ReadOptions, TableOptions, WriteOptions
@@ -477,6 +477,24 @@ class Table:
         query = {"prefix": to_bytes(prefix) or None, "limit": limit, "after": after}
         page = await self._send(Request("GET", self._path + "/trash", query, read_only=True))
         return EditPage([Edit(item) for item in page["keys"]], page["next"] or None, page["missing"])
+
+    async def edits(
+        self, *, after: str | None = None, wait: str | float | timedelta = 0, limit: int = 100,
+    ) -> EditFeedPage:
+        """Return the next edits of a table with a history.
+
+        Each is delivered at least once, in no promised order, and is identified by its key and ID. It may have lost a
+        merge, so read its key before acting on it.
+
+        `after` is `next` of the previous page, from any node: save that after acting on the page. Without it the feed
+        starts at the oldest edit, and "now" skips to the end. `wait` is how long to wait for an edit, in seconds or as
+        a duration of up to "2m".
+        """
+        check_limit(limit)
+        seconds = to_seconds(wait)
+        query = {"after": after, "wait": f"{seconds:.3f}", "limit": limit}
+        page = await self._send(Request("GET", self._path + "/edits", query, read_only=True, wait_seconds=seconds))
+        return EditFeedPage([FeedEdit(item) for item in page["edits"]], page["next"], page["more"], page["gap"])
 
     async def scan_conflicts(self, *, page_size: int = 1000) -> AsyncIterator[OpenConflict]:
         """Yield all keys that have several siblings, including those that are not in the node's journal."""
