@@ -66,7 +66,7 @@
 //
 //   - Tables: [Node.CreateTable], [Node.AlterTable], [Node.Tables], [Node.ClearTable], [Node.DropTable]
 //   - Writing: [Node.Put], [Node.Set], [Node.Delete], [Node.DeleteMatching], [Node.Erase]
-//   - Editing: [Node.Modify], [Node.Save]
+//   - Editing: [Node.Modify], [Node.Save], [Node.Apply]
 //   - History: [Node.History], [Node.Undo], [Node.UndoAll], [Node.Trash], [Node.Edits]
 //   - Updating: [Node.Update], [Node.Incr], [Node.Expire], [Node.Persist]
 //   - Reading: [Node.Get], [Node.Value], [Node.GetMany], [Node.Match], [Node.Scan], [Node.Count]

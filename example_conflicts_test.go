@@ -528,3 +528,12 @@ func ExampleNode_Edits() {
 	// edit lamp {"price":2,"note":""}
 	// edit lamp {"price":2,"note":"red"}
 }
+
+func ExampleNode_Apply() {
+	ctx, node, done := withLamp() // its note has become "red"
+	defer done()
+
+	must(node.Apply(ctx, "stock", "lamp", []byte(`{"price":2,"note":""}`), []byte(`{"price":3,"note":""}`)))
+	fmt.Printf("%s\n", must(node.Get(ctx, "stock", "lamp")).Value)
+	// Output: {"price":3,"note":"red"}
+}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/internal/features/lock"
+	"github.com/kvnode/kvnode/internal/model/recentsaves"
 	"github.com/kvnode/kvnode/internal/strong"
 	"github.com/kvnode/kvnode/internal/strong/tables"
 	"github.com/kvnode/kvnode/kv"
@@ -143,6 +144,14 @@ func (n *Node) Modify(ctx context.Context, table, key string, fn UpdateFunc, opt
 // edited; see [kv.Save].
 func (n *Node) Save(ctx context.Context, table string, seen Entry, value []byte, opts ...WriteOption) (Entry, error) {
 	return n.saves.Save(ctx, n, table, seen, value, opts...)
+}
+
+// Apply merges the change from base to value into a key, as when the office accepts an edit that was refused at a device. It is
+// a [Node.Save] that names no version, with the same options and errors. A nil base makes it a creation.
+//
+// Each call counts, unless it repeats the CallOptions.IdempotencyKey of a recent one.
+func (n *Node) Apply(ctx context.Context, table, key string, base, value []byte, opts ...WriteOption) (Entry, error) {
+	return n.Save(ctx, table, recentsaves.EntryOfBase(key, base), value, opts...)
 }
 
 // Update replaces the value of a key with the result of fn. If the key has changed by the time fn

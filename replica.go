@@ -167,6 +167,11 @@ func (r *Replica) Save(ctx context.Context, table string, seen Entry, value []by
 	return r.saves.Save(jwtclaims.WithAuthor(ctx, &jwtclaims.Author{}), r, table, seen, value, opts...)
 }
 
+// Apply merges the change from base to value into a key; see [Node.Apply].
+func (r *Replica) Apply(ctx context.Context, table, key string, base, value []byte, opts ...WriteOption) (Entry, error) {
+	return r.Save(ctx, table, recentsaves.EntryOfBase(key, base), value, opts...)
+}
+
 // Update replaces the value of a key with the result of fn; see [readreplica.Replica.Update].
 func (r *Replica) Update(ctx context.Context, table, key string, fn UpdateFunc, opts ...WriteOption) (Written, error) {
 	return processOf(r).Verbs().Update(ctx, table, key, fn, opts...)

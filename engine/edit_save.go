@@ -25,12 +25,15 @@ import (
 // A save is a put with a context and an idempotency key, for the edit of a person; see kv.Save. Its read may be as
 // old as that of a device, and is treated in the same way (push_context.go): versions that will never arrive are left
 // out, and a context that cannot be used at all is replaced by one that covers nothing. The edit then counts by its
-// base alone. Unlike a device, the client sends that only when it is asked to.
+// base alone. Unlike a device, the client sends that only when it is asked to. It may also name no
+// version on purpose, to apply somebody else's edit; see kvnode.Node.Apply.
 //
 // A save changes only what the person has changed. It keeps the key's expiry time, and of an unresolved key it
 // replaces only the sibling that was shown.
 
 var errSaveFromDevice = fmt.Errorf("%w (the entry was read at a device: save it there)", kv.ErrBadContext)
+
+var errBaseNeeded = reword.As("stale context: a save that names no version needs its base: send that too", kv.ErrStaleContext)
 
 var errHandlerAwaited = fmt.Errorf("%w: a save needs a three-way table, and this node has missed a change of the tables or their handlers: "+
 	"try again, or at another node", kv.ErrNotReady)
@@ -118,6 +121,8 @@ func (sh *sharedState) readSaved(t *table, key string, o kv.WriteOptions) (repli
 	switch {
 	case o.Context == caller.AbsentContext:
 		return readOfNoVersion(merge.Value{Kind: merge.Absent}), nil
+	case o.Context == caller.NoVersionContext:
+		return sh.readOfBase(t, key, o.Base)
 	case push.IsDeviceContext(o.Context):
 		// The device may have queued an earlier attempt, which would count too.
 		return replica.Precondition{}, errSaveFromDevice
@@ -150,6 +155,19 @@ func (sh *sharedState) readSaved(t *table, key string, o kv.WriteOptions) (repli
 	t.noteLostValue(key, seen.Edit, &replica.Precondition{})
 	seen.Info.Created = int64(sh.claimedCreation(t, key, readinfo.Of(o.Context).Created))
 	return seen, checkValue(key, seen.Edit.Base.Bytes)
+}
+
+// readOfBase returns the read of a save that names no version. It is an edit of the value that the key has now, even if an
+// earlier one was erased. If the key has none, the base may be the erased value, and counts as older than any erasure.
+func (sh *sharedState) readOfBase(t *table, key string, base *[]byte) (replica.Precondition, error) {
+	if base == nil {
+		return replica.Precondition{}, errBaseNeeded
+	}
+	seen := readOfNoVersion(merge.Value{Bytes: *base})
+	if versions := t.partition(key).versions(key); !replica.IsAbsent(versions) {
+		seen.Info.Created = int64(sh.creationOfRead(t, key, versions))
+	}
+	return seen, checkValue(key, *base)
 }
 
 // contradictsForeignContext reports whether a well-formed context has the hash of another value than base.

@@ -47,6 +47,7 @@ func Save(ctx context.Context, store KeyStore, table string, seen Entry, value [
 	if seen.Exists() && bytes.Equal(value, seen.Value) && s.options.TTL == nil {
 		return seen, nil
 	}
+	s.sendsBase = seen.Context == caller.NoVersionContext
 	s.identify(ctx)
 	written, err := s.apply(ctx)
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/kvnode/kvnode/internal/base/jwtclaims"
 	"github.com/kvnode/kvnode/internal/features/owned"
 	"github.com/kvnode/kvnode/internal/model/kinds"
+	"github.com/kvnode/kvnode/internal/model/recentsaves"
 	"github.com/kvnode/kvnode/internal/model/tablerules"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
@@ -109,6 +110,12 @@ func (r *Replica) Modify(ctx context.Context, table, key string, fn kv.UpdateFun
 // A device queues the save of an entry that was read at it, and forwards that of a node's entry.
 func (r *Replica) Save(ctx context.Context, table string, seen kv.Entry, value []byte, opts ...kv.WriteOption) (kv.Entry, error) {
 	return r.saves.Save(jwtclaims.WithAuthor(ctx, &jwtclaims.Author{}), r, table, seen, value, opts...)
+}
+
+// Apply merges the change from base to value into a key. It is a Save that names no version, so each call counts. A nil base
+// makes it a creation.
+func (r *Replica) Apply(ctx context.Context, table, key string, base, value []byte, opts ...kv.WriteOption) (kv.Entry, error) {
+	return r.Save(ctx, table, recentsaves.EntryOfBase(key, base), value, opts...)
 }
 
 // Update replaces the value of a key with the result of fn. It reads the key at the core, and writes it

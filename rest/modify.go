@@ -7,6 +7,7 @@ import (
 
 	"github.com/kvnode/kvnode/internal/base/format/patch"
 	"github.com/kvnode/kvnode/internal/base/jwtclaims"
+	"github.com/kvnode/kvnode/internal/model/recentsaves"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -35,6 +36,12 @@ func (c *Client) Save(ctx context.Context, table string, seen kv.Entry, value []
 		c.authors.add(unconfirmed.IdempotencyKey, author)
 	}
 	return saved, err
+}
+
+// Apply merges the change from base to value into a key. It is a Save that names no version, so each call counts. A nil base
+// makes it a creation.
+func (c *Client) Apply(ctx context.Context, table, key string, base, value []byte, opts ...kv.WriteOption) (kv.Entry, error) {
+	return c.Save(ctx, table, recentsaves.EntryOfBase(key, base), value, opts...)
 }
 
 // keyStore is a Client that takes the write options of package kv, for one call of Modify or Save.

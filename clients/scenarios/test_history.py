@@ -112,6 +112,17 @@ class History(Scenario):
         with self.fails(KvnodeError, "bad_token"):
             self.new_table(documents=True, history="1d").edits(after=last.next)
 
+    def test_each_apply_counts_and_keeps_the_other_edits(self):
+        table = self.table
+        for text in ("short", 500 * "long enough for a patch "):
+            key, base = str(len(text)), {"n": 100, "price": 20, "text": text}
+            for _ in range(2):
+                table.apply(key, None, {"n": 25, "price": 25, "text": text})
+            for _ in range(2):
+                table.apply(key, base, base | {"n": 99})
+                table.apply(key, base, base | {"n": 90}, idempotency_key="request " + key)
+            self.assertEqual(table.get(key).json(), {"n": 38, "price": 25, "text": text})
+
     def test_errors(self):
         with self.fails(NotFoundError, "not_found"):
             self.table.revision("k", "abcd")

@@ -94,7 +94,8 @@ func (sh *commands) seenInFlags(c *cli.Context, key, arg string) (kv.Entry, erro
 	case file == "":
 		return kv.Entry{}, shell.EmptyFlag(baseFileName)
 	case !c.IsSet("context"):
-		return kv.Entry{}, shell.Usagef("--%s needs --context: 'kvnode get TABLE KEY --output json' prints both the value and its context", baseFileName)
+		return kv.Entry{}, shell.Usagef("--%s needs --context: 'kvnode get TABLE KEY --output json' prints both the value and its context; "+
+			"for an edit whose read you do not have, give '--context %s'", baseFileName, caller.NoVersionContext)
 	case file == "-" && arg == "-":
 		return kv.Entry{}, shell.Usagef("the base and the value cannot both come from stdin: put one of them in a file")
 	case c.IsSet("content-type"):

@@ -44,7 +44,8 @@ func (sh *commands) putCommand() *cli.Command {
 			"those that the key has.\n\n" +
 			"To save an edit of a value that you read earlier, pass the context of that read in --context, and the value that you read in " +
 			"--base-file. The edit is merged with whatever others have written since, however long ago you read it. It keeps the key's " +
-			"expiry time unless you give --ttl. If the node's answer is lost, the command safely sends the edit again.\n\n" +
+			"expiry time unless you give --ttl. If the node's answer is lost, the command safely sends the edit again. " +
+			"To apply somebody else's edit, of which you have only the base and the value, give '--context no-version'. Each run then counts.\n\n" +
 			`--from imports CSV or TSV with a header, or JSON objects like {"key":"k","value":"v"}, in sequence or ` +
 			`in an array, as 'kvnode match' prints them. Binary data goes in "key_base64" and "value_base64". An ` +
 			`entry's "ttl", "expires" or "persistent" sets its expiry; --ttl applies to entries that have none of ` +

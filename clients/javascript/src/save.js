@@ -1,7 +1,7 @@
 // What Table.save sends and returns. Its attempts are made by SaveCall in transport.js.
 
 import { editedBytes } from "./digits.js";
-import { dataField, isEqual, toBytes } from "./encoding.js";
+import { dataField, isEqual, toBytes, valueBytes } from "./encoding.js";
 import { Entry } from "./entry.js";
 import { KvnodeError, UnconfirmedSaveError } from "./errors.js";
 import { saveKey } from "./idempotency.js";
@@ -15,6 +15,8 @@ import { nameOfSave } from "./recent-saves.js";
 
 /** Stands for the context of an absent key whose read returned none, as at a read replica. */
 const ABSENT_CONTEXT = "absent";
+/** The context of a save that names no version, and counts by its base alone. */
+const NO_VERSION_CONTEXT = "no-version";
 
 /**
  * What a client remembers of a save. The same save is sent again as a repetition with this idempotency key.
@@ -45,11 +47,24 @@ export async function save(transport, { path, isAbsent }, given, value, { ttl, a
     return new Entry({ ...own, context, pending, conflict, overlaps, num_overlaps, key_deleted });
   };
   const id = saveKey(idempotencyKey), { saves } = transport;
-  if (!id.isNew) return send(id);
+  const isOfNoRead = seen.context === ABSENT_CONTEXT || seen.context === NO_VERSION_CONTEXT; // see entryOfBase
+  if (!id.isNew || isOfNoRead) return send(id);
   const name = nameOfSave(path, seen, body, ttl), earlier = saves.get(name)?.note;
   // All reads of an absent key may have the same context, also if it was created and deleted in between.
   if (earlier?.isConfirmed && !seen.exists && await isAbsent(seen.key, signal)) saves.forget(name, earlier);
   return sendOnce(saves, name, id, send);
+}
+
+/**
+ * Returns the entry for a save that names no version, and that is never taken for a repetition.
+ * @param {Data} key
+ * @param {Value | null} base
+ */
+export function entryOfBase(key, base) {
+  if (base === undefined) throw new TypeError("base is undefined: give the value before the edit, or null for a creation");
+  if (base === null) return new Entry({ ...dataField("key", key), absent: true, context: ABSENT_CONTEXT });
+  const value = dataField("value", toBytes(valueBytes(base)));
+  return new Entry({ ...dataField("key", key), ...value, state: "single", context: NO_VERSION_CONTEXT });
 }
 
 /**

@@ -11,7 +11,7 @@ import { makeOpaque } from "./opaque.js";
 import { checkLimit, readRequest, refuseUnknown, requireDefined, requireValues, settingsBody, withoutNull, writeRequest } from "./options.js";
 import { MIN_PATCHED_BYTES, PatchError } from "./patch.js";
 import { expandPatches, offer, PREFER_PATCHES, WatchedValues } from "./remembered.js";
-import { save } from "./save.js";
+import { entryOfBase, save } from "./save.js";
 import { download, upload } from "./streams.js";
 import { backoff, sleep } from "./wait.js";
 import { prefixGlob, Watch } from "./watch.js";
@@ -318,6 +318,21 @@ export class Table extends TableHistory {
     const saved = await save(this.#transport, { path: `${this.#path}/keys`, isAbsent }, seen, value, options);
     this.#transport.remembered.put(this.name, saved.key, saved.context, saved.value);
     return saved;
+  }
+
+  /**
+   * Merges the change from `base` to `value` into a key, as when the office accepts an edit that was refused at a
+   * device. It is a `save` that names no version, with the same options and errors. A null `base` makes it a creation.
+   *
+   * Each call counts, unless it repeats the `idempotencyKey` of a recent one.
+   * @param {Data} key
+   * @param {Value | null} base
+   * @param {Value} value
+   * @param {SaveOptions} [options]
+   * @returns {Promise<Entry>}
+   */
+  async apply(key, base, value, options = {}) {
+    return this.save(entryOfBase(key, base), value, options);
   }
 
   /**

@@ -26,6 +26,10 @@ const (
 // with that answer, as at a read replica. Other writes refuse it.
 const AbsentContext = "absent"
 
+// NoVersionContext is the causal context of a save that names no version, and counts by its base alone. Other writes
+// refuse it.
+const NoVersionContext = "no-version"
+
 // The idempotency keys that saves make have the form "save.SECONDS.RANDOM", with the Unix time. The clients
 // in other languages use the same one. A repetition can then tell the node how far back to look, even days
 // later and in another process.

@@ -58,7 +58,8 @@ func (l *List) Save(ctx context.Context, store kv.KeyStore, table string, seen k
 		}
 	}()
 	call := kv.CallOptionsOf(ctx)
-	if isOfUnknownRead := seen.Exists() && seen.ReadID == 0; isOfUnknownRead || call.IdempotencyKey != "" {
+	isOfUnknownRead := seen.ReadID == 0 && (seen.Exists() || seen.Context == caller.AbsentContext)
+	if isOfUnknownRead || call.IdempotencyKey != "" {
 		return kv.Save(ctx, store, table, seen, value, opts...)
 	}
 	n := nameOf(table, seen)
@@ -75,6 +76,15 @@ func (l *List) Save(ctx context.Context, store kv.KeyStore, table string, seen k
 	saved, err = kv.Save(kv.WithCallOptions(ctx, call), store, table, seen, value, opts...)
 	l.end(s, err)
 	return saved, err
+}
+
+// EntryOfBase returns the entry for a save that names no version, and that is never taken for a repetition. A nil base
+// stands for an absent key.
+func EntryOfBase(key string, base []byte) kv.Entry {
+	if base == nil {
+		return kv.Entry{Key: key, Context: caller.AbsentContext}
+	}
+	return kv.Entry{Key: key, Value: base, State: kv.Single, Siblings: []kv.Version{{Value: base}}, Context: caller.NoVersionContext}
 }
 
 func nameOf(table string, seen kv.Entry) name {

@@ -2620,6 +2620,8 @@ components:
         key keeps its expiry time unless `ttl` or `expires` is given. Of an unresolved key, only the sibling that the read
         showed is replaced. `first` promises that the idempotency key is new, so that no earlier attempt can have been
         applied. Send `true` otherwise.
+
+        With the context `no-version` and a base, the put applies the change from that base to whatever the key has.
       schema: {type: string, enum: ["true", first]}
     baseLength:
       name: Kvnode-Base-Length

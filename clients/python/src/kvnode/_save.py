@@ -7,12 +7,15 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from ._encoding import IdempotencyKey, data_field, idempotency_header, without_none
+from ._encoding import Data, IdempotencyKey, Value, data_field, idempotency_header, value_bytes, without_none
 from ._errors import KvnodeError
 from ._results import Entry
 
 ABSENT_CONTEXT = "absent"
 """Stands for the context of an absent key whose read returned none, as at a read replica."""
+
+NO_VERSION_CONTEXT = "no-version"
+"""The context of a save that names no version, and counts by its base alone."""
 
 _KEY_AGE_MARGIN_SECONDS = 60  # allows for the clock of another machine
 
@@ -55,6 +58,14 @@ def seen_entry(given: Entry | Mapping[str, Any]) -> Entry:
     if seen.exists and seen.value is None:
         raise KvnodeError("unsupported", "the entry has no single value: save needs a three-way table, so use update")
     return seen
+
+
+def entry_of_base(key: Data, base: Value | None) -> Entry:
+    """Return the entry for a save that names no version."""
+    if base is None:
+        return Entry(data_field("key", key) | {"absent": True, "context": ABSENT_CONTEXT})
+    value = data_field("value", value_bytes(base))
+    return Entry(data_field("key", key) | value | {"state": "single", "context": NO_VERSION_CONTEXT})
 
 
 def saved_entry(seen: Entry, value: bytes, response: Mapping[str, Any]) -> Entry:

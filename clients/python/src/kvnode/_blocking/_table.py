@@ -30,7 +30,7 @@ from .._results import (
     Deleted, Entry, Page, Written, decode_page, decode_written, is_unresolved, read_entry, require_value,
     unresolved_error,
 )
-from .._save import ABSENT_CONTEXT, SaveKey, save_key, saved_entry, seen_entry
+from .._save import ABSENT_CONTEXT, NO_VERSION_CONTEXT, SaveKey, entry_of_base, save_key, saved_entry, seen_entry
 from .._times import TTL, time_until, to_seconds
 from ._batches import MAX_BATCH, MAX_WRITE_BYTES, partial_write, send_in_parts
 from ._lock import Lock, acquire
@@ -236,7 +236,8 @@ class Table:
         if body == entry.value and ttl is None:
             return entry
         key = save_key(idempotency_key)
-        if not key.is_new:
+        is_of_no_read = entry.context in (ABSENT_CONTEXT, NO_VERSION_CONTEXT)  # see apply
+        if not key.is_new or is_of_no_read:
             return self._save(entry, body, key, ttl, ack)
         saves, name = self._transport.saves, name_of_save(self.name, entry, body, ttl)
         # All reads of an absent key may have the same context, also if it was created and deleted in between.
@@ -245,6 +246,17 @@ class Table:
             saves.forget(name, creation)
         with saves.saving(name) as key:
             return self._save(entry, body, key, ttl, ack)
+
+    def apply(
+        self, key: Data, base: Value | None, value: Value, *,
+        ttl: TTL | None = None, ack: Ack | None = None, idempotency_key: IdempotencyKey | None = None,
+    ) -> Entry:
+        """Merge the change from `base` to `value` into a key, as when the office accepts an edit that was refused.
+
+        It is a `save` that names no version, with the same options and errors. None as `base` makes it a creation.
+        Each call counts, unless it repeats the `idempotency_key` of a recent one.
+        """
+        return self.save(entry_of_base(key, base), value, ttl=ttl, ack=ack, idempotency_key=idempotency_key)
 
     def _save(self, seen: Entry, body: bytes, key: SaveKey, ttl: TTL | None, ack: Ack | None) -> Entry:
         options = WriteOptions(context=seen.context or ABSENT_CONTEXT, idempotency_key=key.text, ttl=ttl, ack=ack)

@@ -310,6 +310,12 @@ func updateVerbs() []verb {
 			return s.Save(f.ctx, f.table, seen, []byte("APPLE"))
 		},
 	}, {
+		name: "apply an edit that names no version", method: "Apply", after: "a=apple b=berry c=cherry n=41", prepare: makeThreeWay,
+		library: func(f *fixture) (any, error) { return f.node.Apply(f.ctx, f.table, "c", []byte("c"), []byte("cherry")) },
+		http: func(f *fixture) (any, error) {
+			return f.client.Apply(f.ctx, f.table, "c", []byte("c"), []byte("cherry"))
+		},
+	}, {
 		name: "follow the edits, in a table with a history", method: "Edits", command: "edits $TABLE", want: "create", prepare: startHistory,
 		library: func(f *fixture) (any, error) { return f.node.Edits(f.ctx, f.table, kv.EditFeedQuery{}) },
 		http:    func(f *fixture) (any, error) { return f.client.Edits(f.ctx, f.table, kv.EditFeedQuery{}) },
