@@ -121,7 +121,8 @@ steps:
     in: [gate]
     run: |
       node clients/javascript/pack-handlers.js
-      for name in rules feed random folds short editor own-rules; do node "clients/javascript/test/offline-$name.test.js"; done
+      for name in rules feed random folds short editor own-rules own-shapes checks held; do node "clients/javascript/test/offline-$name.test.js"; done
+      node clients/javascript/test/testing.test.js
       node clients/javascript/test/typists/trials.test.js
     needs: [build]
     packages: [npm]
@@ -477,6 +478,26 @@ steps:
     packages: [openssl]
     inputs: {}
     limit: 15m
+
+  - name: work-orders
+    about: The business application runs at three nodes, with 30 stores, Chromium and a back end. Orders change hands during faults, and their shape goes up.
+    in: [long]
+    run: internal/dev/scripts/work-orders.sh
+    needs: [build]
+    packages: [chromium, npm]
+    inputs: {files: [docs/start/business-app.md, internal/server/console/package.json, internal/dev/scripts/orders]}
+    limit: 20m
+
+  - name: shapes
+    about: A plugin that upgrades documents passes its tools and merges on a node, in TypeScript, Go and Rust.
+    in: [long]
+    run: |
+      internal/dev/scripts/toolchains.sh rust typescript
+      internal/dev/scripts/shapes.sh
+    needs: [build]
+    packages: [jq]
+    inputs: {files: [internal/dev/scripts/orders, testdata/shapes]}
+    limit: 10m
 
   - name: browsers
     about: Test kvnode/offline, its example and its tutorial in Chromium and Firefox, over 150 ms of round trip, under three bundlers, and during faults.

@@ -9,7 +9,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { test } from "node:test";
 import { Browser, command, directory, Node, until } from "./nodes.js";
-import { checkingPlugin, linked } from "./own-rules.js";
+import { checkingPlugin, linked, shapedPlugin } from "./own-rules.js";
 
 const internal = (name) => import(new URL(name, import.meta.resolve("kvnode/offline")));
 const { findChanges } = await internal("json-changes.js"), { authorOf, roleInRecord } = await internal("author.js");
@@ -112,6 +112,14 @@ for (const path of process.env.SHOP_PLUGINS?.split(" ") ?? []) {
     }
   });
 }
+
+test("a check gets both values in the plugin's shape", LIMIT, async (t) => {
+  const name = await newTable(shapedPlugin({ "/quantity": "sum" }));
+  asAdmin("put", name, "k", '{"settled":true,"parts":1}');
+  const { store, table } = await logIn(t, name);
+  assert.match(await verdictOf(store, (o) => table.put("k", { settled: false, parts: 1 }, o)), /only staff/);
+  assert.equal(await verdictOf(store, (o) => table.put("k", { paid: true, quantity: 2, shape: 2 }, o)), null);
+});
 
 test("a refusal queues nothing, also after a reload without a network", LIMIT, async (t) => {
   const name = await newTable(), first = await logIn(t, name, tokenOf("anna", { team: "red" }));

@@ -5,6 +5,7 @@ import { resettingGuests } from "./guest-reset.js";
 import { frameBytesOfCheck } from "./guest.js";
 import { Budget, descriptionOf } from "./handler-limits.js";
 import { findChanges } from "./json-changes.js";
+import { upgradeDocument } from "./own-rules.js";
 import { keyBytes, toKey } from "./wire.js";
 
 /** @import { CheckedWrite } from "./guest.js" */
@@ -59,9 +60,9 @@ export async function loadCheck(module, bytes, plugin) {
  * @param {Write} write
  * @returns {Bytes}
  */
-function documentToCheck(value, plugin, { config }) {
+function documentToCheck(value, plugin, write) {
   if (!value || !plugin) return value;
-  return documentWithoutRuns(value, plugin.rulesWith(config));
+  return documentWithoutRuns(upgradeDocument(plugin, value, write), plugin.rulesWith(write.config));
 }
 
 /** @param {Uint8Array} reply */
