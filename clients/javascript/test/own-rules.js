@@ -47,7 +47,7 @@ export function shapedPlugin(rules, root = ".") {
   return linked(unlinkedPlugin(rules, root, "shapes"), root, "kv_doc_version");
 }
 
-export function linked(module, root, versionExport = "kv_own_version") {
+export function linked(module, root = ".", versionExport = "kv_own_version") {
   const name = "kvnode.json-merge";
   module.write(versionExport, module.indexOf("kv_abi_version"));
   const jsonMerge = readFileSync(join(root, "plugins/examples/jsonmerge/jsonmerge.wasm"));

@@ -62,7 +62,7 @@ export async function loadCheck(module, bytes, plugin) {
  */
 function documentToCheck(value, plugin, write) {
   if (!value || !plugin) return value;
-  return documentWithoutRuns(upgradeDocument(plugin, value, write), plugin.rulesWith(write.config));
+  return documentWithoutRuns(upgradeDocument(plugin, value, write) ?? value, plugin.rulesWith(write.config));
 }
 
 /** @param {Uint8Array} reply */
