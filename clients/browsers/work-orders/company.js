@@ -76,10 +76,11 @@ export class BackEnd {
   folder = VERSIONS[0];
   numStarts = 0;
   #child;
+  #running;
   #isStopped = false;
 
   constructor(login) {
-    this.#supervise({ ...env, ...login });
+    this.#running = this.#supervise({ ...env, ...login });
   }
 
   async #supervise(variables) {
@@ -100,7 +101,7 @@ export class BackEnd {
   async stop() {
     this.#isStopped = true;
     this.kill();
-    await once(this.#child, "close");
+    await this.#running;
   }
 }
 

@@ -69,6 +69,8 @@ const FAULTS = {
   async split(story) {
     story.routes.cut();
     await work(story);
+    const members = JSON.parse(await story.run("kvnode cluster members --output json"));
+    assert.deepEqual(members.filter(({ connected, self }) => connected && !self), []);
     story.routes.heal();
   },
   async killNode(story) {
@@ -165,7 +167,7 @@ test("every edit counts once, each completed order has one invoice, and each dev
   for (const technician of technicians) await checkDevice(technician, orders, story);
   assert.deepEqual((await namesake.call("settle")).seen, []);
   for (const label of ["fit in v1", "fit in v2", "retitle refused", "reopen in v2"]) assert.ok(ledger.counts[label], label);
-  story.backEnd.kill();
-  await eventually(() => assert.ok(story.backEnd.invoiced.length > 0));
+  await story.backEnd.stop();
+  assert.ok(story.backEnd.invoiced.length > 0);
   assert.deepEqual(story.backEnd.invoiced, [...new Set(story.backEnd.invoiced)]);
 });
