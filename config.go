@@ -112,8 +112,9 @@ type Config struct {
 	// that it has already found get at least 3 s to answer. Default: 3 s.
 	ReadyWait time.Duration
 	// AwaitOthers makes a node without Join wait for ReadyWait too. Use it for a node that may have
-	// been a member before, and that the others will reconnect to. Default: false, and a node that
-	// knows no members serves at once, with empty tables.
+	// been a member before, and that the others will reconnect to. It does not wait if its stored data
+	// lists no other member, or with a BootstrapExpect of 1. Default: false, and a node that knows no
+	// members serves at once, with empty tables.
 	AwaitOthers bool
 	// ForgetAfter is how long a member may be unreachable before the cluster stops waiting for it.
 	// The default of 24 h applies only to members that are not expected back: those with ForgetOnLeave,

@@ -53,9 +53,10 @@ func partsConfig(c Config) node.Config {
 
 // engineConfig is not a method, because every importer would then compile the types of the engine.
 func engineConfig(c Config) engine.Config {
+	hasAddresses := c.NATSURL != "" || len(c.Join) > 0
 	cfg := engine.Config{
 		Name: c.Name, Cluster: c.Cluster, Site: c.Site, Storage: c.Storage, OnTrap: engine.TrapAction(c.OnTrap), Placement: c.placement(),
-		ReadyWait: c.ReadyWait, ExpectPeers: c.AwaitOthers || c.NATSURL != "" || len(c.Join) > 0,
+		ReadyWait: c.ReadyWait, ExpectPeers: c.AwaitOthers || hasAddresses, HasNoAddresses: !hasAddresses,
 		ForgetAfter: c.ForgetAfter, ForgetAll: c.ForgetAll, Disposable: c.ForgetOnLeave, ForgetDevicesAfter: c.ForgetDevicesAfter,
 		SuspectAfter: c.suspectAfter(), LateBytes: c.LateBytes, FixLateBytes: c.FixLateBytes, HistoryBytes: c.HistoryBytes,
 	}

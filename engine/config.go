@@ -38,6 +38,9 @@ type Config struct {
 	// first peer before it serves alone. A node whose carried state knows of other members does so
 	// too.
 	ExpectPeers bool
+	// HasNoAddresses says that the node knows no address of another one, so that ExpectPeers is only for members that may
+	// dial it after it has lost its data. It then does not wait if it has its data, or may start a cluster alone.
+	HasNoAddresses bool
 	// Attached reports whether the node has been admitted to the network. It does not become ready
 	// while this returns false. Default: always true.
 	Attached func() bool

@@ -220,7 +220,13 @@ func (b *boot) goesFirst() bool {
 
 // expectsPeers reports whether there are other members to wait for.
 func (b *boot) expectsPeers() bool {
-	return b.shared.cfg.ExpectPeers || b.hadPeers || len(b.shared.store.otherActors(b.shared.cfg.Name)) > 0
+	cfg := &b.shared.cfg
+	if b.hadPeers || len(b.shared.store.otherActors(cfg.Name)) > 0 {
+		return true
+	}
+	// A single server restarts, and its data lists no other member. An empty node cannot tell that from a lost disk.
+	isKnownToBeAlone := cfg.HasNoAddresses && (b.joinRank().state != noState || b.shared.expectedNodes() == 1)
+	return cfg.ExpectPeers && !isKnownToBeAlone
 }
 
 // chooseDonor returns the best candidate by compareDonors, and of those the first by name. It keeps

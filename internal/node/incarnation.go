@@ -131,6 +131,7 @@ func (i *incarnation) openEngine(ctx context.Context, n *Node, state *engine.Car
 	cfg.Actor, cfg.Secret, cfg.Legacy, cfg.Restarts = actor, secret, state, n.numRestarts()
 	cfg.HTTP, cfg.Route = i.advertisedHTTP(n), i.bus.RouteAddr()
 	cfg.ExpectPeers = cfg.ExpectPeers || len(known) > 0
+	cfg.HasNoAddresses = cfg.HasNoAddresses && len(known) == 0
 	cfg.Events, cfg.Builtin, cfg.Scripts, cfg.LargeKeys = n.handleEvent, handlers.Builtin, n.scripts, n.largeKeys
 	cfg.Journal, cfg.Memory, cfg.MayForget = n.journal, n.memory, n.Content.MayForget
 	cfg.Reports = n.reports

@@ -86,7 +86,7 @@ func (o *nodeOptions) settings() []setting {
 			"server; if it contains a password, use --nats-url-file"},
 		{"on-trap", "OnTrap", &o.OnTrap, "`ACTION` after a handler traps: restart (within the process) or exit (with code 70). The node " +
 			"exits only if a ready member has all of its data, and restarts otherwise"},
-		{"ready-wait", "ReadyWait", &o.ReadyWait, "`DURATION` to wait for other nodes before serving alone"},
+		{"ready-wait", "ReadyWait", &o.ReadyWait, "`DURATION` to wait for other nodes before serving alone; a single server waits only at its first start, and not with --bootstrap-expect 1"},
 		{"max-memory", "MaxMemory", &o.maxMemory, "memory limit in `BYTES` (at least 256MiB), of which half is for data. auto uses the " +
 			"limit of the cgroup or the machine's memory, and none turns the limit off"},
 		{lateBytes, "LateBytes", &o.LateBytes, "`BYTES` of overwritten values to keep, so that a late write can be merged with the value " +

@@ -59,6 +59,24 @@ func TestRestartSucceedsThoughAnotherClusterHasTakenTheJoinAddress(t *testing.T)
 	})
 }
 
+func TestASingleServerWaitsForOthersOnlyIfItMayHaveLostItsDisk(t *testing.T) {
+	t.Parallel()
+	ctx, cfg := testContext(t), onDisk(t, "a", t.TempDir())
+	cfg.AwaitOthers, cfg.ReadyWait = true, time.Hour
+	empty := must(kvnode.Open(ctx, cfg))
+	brief, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
+	defer cancel()
+	require.ErrorIs(t, empty.AwaitReady(brief), kvnode.ErrNotReady)
+	closeNode(t, empty)
+
+	for _, cfg.BootstrapExpect = range []int{1, 0} { // the second start has the data of the first
+		n := must(kvnode.Open(ctx, cfg))
+		require.NoError(t, n.AwaitReady(ctx))
+		must(n.CreateTable(ctx, "t", kvnode.TableOptions{}))
+		closeNode(t, n)
+	}
+}
+
 // This matters for rolling restarts: as soon as the first node reports ready, the operator stops
 // the next.
 func TestFirstNodeThatStartsAgainIsReadyOnceItHasEverything(t *testing.T) {
