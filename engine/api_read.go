@@ -232,11 +232,45 @@ func (e *Engine) Count(ctx context.Context, table string, q kv.Query) (n int, er
 		return 0, backend.ErrCountOfPage
 	}
 	q.KeysOnly, q.AnyOrder, q.Reverse = true, true, false
+	if selectsAll := q == (kv.Query{KeysOnly: true, AnyOrder: true}); selectsAll {
+		t, err := e.routedTable(ctx, table)
+		if err != nil {
+			return 0, err
+		}
+		if !t.hasTypedValues() { // a Redis value may be stored, and yet be empty for its readers
+			return e.countAll(ctx, t)
+		}
+	}
 	err = e.scan(ctx, table, q, func(kv.Entry) bool {
 		n++
 		return true
 	})
 	return n, err
+}
+
+// countAll takes the numbers that the replicas keep. It reads only the keys with siblings, which may merge into a delete.
+func (e *Engine) countAll(ctx context.Context, t *table) (n int, _ error) {
+	now, rule := e.shared.time(), t.expiryRule()
+	for _, p := range t.parts {
+		var conflicts []string
+		p.view(func(r *replica.Replica) {
+			n += r.Len() - r.NumEnded(now)
+			for key := range r.Conflicts() {
+				if rule.Unexpired(r.Get(key), now) != nil {
+					conflicts = append(conflicts, key)
+				}
+			}
+		})
+		for _, key := range conflicts {
+			if err := ctx.Err(); err != nil {
+				return 0, fmt.Errorf("count entries: %w", err)
+			}
+			if !e.read(ctx, t, key).Exists() {
+				n--
+			}
+		}
+	}
+	return n, nil
 }
 
 // DeleteMatching deletes the keys that a pattern selects; see [kv.Scanner].

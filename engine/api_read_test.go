@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -120,6 +121,36 @@ func TestKeysAtWhichReadersSeeNothingAreNeitherListedNorCounted(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, 1, n)
 	})
+}
+
+func TestCountOfAllKeysEqualsThatOfAScan(t *testing.T) {
+	for _, deletes := range []kv.Deletes{kv.VisibleDeletes, kv.HiddenDeletes} {
+		synctest.Test(t, func(t *testing.T) {
+			c, random := open(t, "", "a", "b"), rand.New(rand.NewPCG(1, 1))
+			a := c.Node("a")
+			_, err := a.CreateTable(t.Context(), "t", kv.TableOptions{Deletes: deletes, Unresolved: kv.LWW})
+			require.NoError(t, err)
+			isolate(c) // so that neither tombstones nor expired keys are removed
+			unseen := map[string]string{}
+			for range 400 {
+				key := strconv.Itoa(random.IntN(60))
+				if unseen[key] == "" {
+					unseen[key] = token(t, a, "t", key)
+				}
+				options := []kv.WriteOption{kv.WithContext(unseen[key])}[:random.IntN(2)]
+				if random.IntN(3) == 0 {
+					_, err = a.Delete(t.Context(), "t", []string{key}, options...)
+					require.NoError(t, err)
+				} else {
+					put(t, a, "t", key, "v", append(options, kv.WithTTL(time.Duration(1+random.IntN(20))*time.Second))...)
+				}
+				c.Pass(100 * time.Millisecond)
+				n, err := a.Count(t.Context(), "t", kv.Query{})
+				require.NoError(t, err)
+				require.Len(t, paged(t, "t", kv.Query{KeysOnly: true}, a), n)
+			}
+		})
+	}
 }
 
 func TestDeleteMatchingContinuesBehindKeysThatAreGone(t *testing.T) {
