@@ -42,6 +42,8 @@ type valueChecker struct {
 	mergeRules string
 	// loadMergeRules is set instead while the table's plugin, which has them, has not been compiled.
 	loadMergeRules func(context.Context) (string, error)
+	// shape is nil unless an end user writes documents that a plugin upgrades.
+	shape shapeCheck
 }
 
 func (c valueChecker) isNeeded() bool {
@@ -61,6 +63,9 @@ func (sh *sharedState) checkerOf(ctx context.Context, t *table) valueChecker {
 	mergesJSON := rec.Plugin == kinds.DocumentHandler || hasHandler && sh.loader.sectionsOf(rec.SHA256).hasRules
 	if c.schema == nil && mergesJSON {
 		c.schema = schema.New(kv.AnyJSON)
+	}
+	if hasHandler {
+		c.shape = sh.shapeCheckOf(t, rec)
 	}
 	c.needsUTF8 = c.schema != nil || rec.Plugin == kinds.TextHandler
 	return c
@@ -232,6 +237,11 @@ func (c valueChecker) check(ctx context.Context, w replica.Write, base *[]byte, 
 	acceptsAnyBytes := c.schema == nil && !c.needsUTF8
 	if err := c.endUser.Refusal(c.table, w.Key); err != nil || acceptsAnyBytes {
 		return err
+	}
+	if c.shape != nil && !w.Delete {
+		if err := c.shape(ctx, c, w.Key, w.Value); err != nil {
+			return err
+		}
 	}
 	if c.schema.HasRules() { // all users queue for its few validators
 		endTurn, err := c.takeTurn(ctx)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/kvnode/kvnode/internal/base/format/jsonchanges"
@@ -32,10 +33,20 @@ func (m *Module) CheckWrite(ctx context.Context, w writecheck.Write) (writecheck
 	return m.checkAsGiven(ctx, w)
 }
 
-// checkUpgraded shows the check both values in the plugin's shape. It refuses a write of which one cannot be upgraded, since
+// checkUpgraded shows the check both values in the plugin's shape. It refuses a new value that cannot be upgraded, since
 // the check would not find the members that it protects.
 func (m *Module) checkUpgraded(ctx context.Context, w writecheck.Write) (writecheck.Result, error) {
 	upgraded, err := m.Upgrade(ctx, w.Key, w.Config, w.Before, w.After)
+	if _, isTrap := errors.AsType[*Trap](err); w.Before != nil && (isTrap || upgraded.Failure != "") {
+		// An order had the priority "high" before the plugin expected numbers. Somebody must be able to correct or delete
+		// it, so the check gets that value as it is.
+		spent := upgraded.Fuel
+		upgraded, err = m.Upgrade(ctx, w.Key, w.Config, nil, w.After)
+		upgraded.Fuel += spent
+		if len(upgraded.Values) > 0 {
+			upgraded.Values[0] = w.Before
+		}
+	}
 	if err != nil || upgraded.Failure != "" {
 		return writecheck.Result{Refusal: upgraded.Failure, Fuel: upgraded.Fuel}, err
 	}

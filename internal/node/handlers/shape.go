@@ -4,9 +4,13 @@ import (
 	"context"
 
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/internal/model/writecheck"
 )
 
-var _ engine.ShapeHandler = handler{}
+var (
+	_ engine.ShapeHandler = handler{}
+	_ engine.ShapeChecker = handler{}
+)
 
 // Shape implements engine.ShapeHandler.
 func (h handler) Shape() int { return h.module.Info().Shape }
@@ -18,4 +22,10 @@ func (h handler) Upgrade(ctx context.Context, key string, value []byte) []byte {
 		return value
 	}
 	return upgraded.Values[0]
+}
+
+// CheckShape implements engine.ShapeChecker.
+func (h handler) CheckShape(ctx context.Context, key string, value []byte) (writecheck.Result, error) {
+	upgraded, err := h.module.Upgrade(ctx, []byte(key), h.config, value)
+	return checkResult(writecheck.Result{Refusal: upgraded.Failure, Fuel: upgraded.Fuel}, err)
 }

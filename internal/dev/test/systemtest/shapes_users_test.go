@@ -1,0 +1,35 @@
+package systemtest_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/internal/dev/test/rulesplugin"
+	"github.com/kvnode/kvnode/kv"
+)
+
+func TestAnEndUserCanCorrectButNotWriteWhatAPluginCannotUpgrade(t *testing.T) {
+	t.Parallel()
+	for name, module := range map[string][]byte{"checked": shapedModule(2), "unchecked": rulesplugin.WithoutCheck(shapedModule(2))} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			ctx, s := testContext(t), openShops(t)
+			app := s.withIssuer(t, "write: [stock], limits: {"+unthrottled+"}")
+			require.NoError(t, s.node.DropTable(ctx, "stock"))
+			createOrder(t, s.node)
+			unusable := []string{`{"notes":"!fail"}`, `{"notes":"!trap"}`, `{"shape":3}`, `{"shape":"2"}`}
+			for _, value := range unusable {
+				must(s.node.Put(ctx, "stock", append(oneKey("corrected"+value, value), oneKey("deleted"+value, value)...)))
+			}
+			activateShop(t, s.node, module)
+			anna := endUser(t, app, "anna").at(t, s.node, "")
+			for _, value := range unusable {
+				require.ErrorIs(t, errOf(anna.Put(ctx, "stock", oneKey("k", value))), kv.ErrInvalidValue, value)
+				must(anna.Put(ctx, "stock", oneKey("corrected"+value, firstOrder)))
+				must(s.node.Delete(ctx, "stock", []string{"deleted" + value})) // the check lets only staff delete
+			}
+			require.JSONEq(t, firstOrder, string(must(anna.Get(ctx, "stock", "k")).Value))
+		})
+	}
+}
