@@ -69,6 +69,7 @@ func (s historySource) Table(ctx context.Context, name string) (*history.Table, 
 	h := s.e.shared.historyOf(t)
 	handler, _ := s.e.shared.store.handler(t)
 	h.RemovalsWin = handler.RemovalsWin()
+	h.MergedAt = s.e.shared.restoreTime(mergeEvent(t))
 	return h, nil
 }
 

@@ -40,6 +40,9 @@ func (o *restoration) restoreHistories(ctx context.Context) error {
 		if err == nil && was.beginsHistory {
 			err = o.noteRestoreInHistory(was.Name)
 		}
+		if err == nil && o.asked.Mode == kv.RestoreMerge {
+			err = o.noteMerge(was.Name)
+		}
 		if err != nil {
 			return fmt.Errorf("restore the history of table %s, which only --replace completes: %w", was.Name, err)
 		}
@@ -50,6 +53,15 @@ func (o *restoration) restoreHistories(ctx context.Context) error {
 func (o *restoration) noteRestoreInHistory(name string) error {
 	if t, err := o.shared.store.table(name); err == nil && t.keepsHistory() {
 		return o.shared.history.NoteRestore(o.shared.store.historyID(t))
+	}
+	return nil
+}
+
+// noteMerge gives the table's feed of edits a gap at all members.
+func (o *restoration) noteMerge(name string) error {
+	if t, err := o.shared.store.table(name); err == nil && t.keepsHistory() {
+		next := max(o.shared.time().UnixMilli(), o.shared.restoreTime(mergeEvent(t))+1)
+		return o.shared.setRestoreTime(mergeEvent(t), next)
 	}
 	return nil
 }

@@ -37,6 +37,9 @@ func formerBackupEvent(t *table) uint64 { return xxh3.HashStringSeed("former "+t
 // recoveryEvent is the first recovery of an entry since the table last went back.
 func recoveryEvent(t *table) uint64 { return xxh3.HashStringSeed("recovery "+t.name, t.epoch) }
 
+// mergeEvent is the last restore that has added keys to a table, and no edits to its history.
+func mergeEvent(t *table) uint64 { return xxh3.HashStringSeed("merge "+t.name, t.epoch) }
+
 // dropEvent is the drop of a table by a restore that has not succeeded yet.
 func dropEvent(table string) uint64 { return xxh3.HashString("drop " + table) }
 

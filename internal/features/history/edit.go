@@ -194,6 +194,8 @@ type Table struct {
 	IsReplicated bool
 	// RemovalsWin is the option of the table. It is set only in a result of Engine.Table.
 	RemovalsWin bool
+	// MergedAt is when a backup was last merged into the table, in Unix milliseconds, or 0. It too is set only there.
+	MergedAt int64
 	// HasTTL is set if the table has a time to live.
 	HasTTL bool
 	// IsErased reports whether an erasure applies to an edit. If it does, it also applies with earlier times.

@@ -170,7 +170,7 @@ func (r *feedRead) start(after string, origins []uint64) error {
 		r.hasGap = true
 	}
 	r.isFirst = true
-	r.cursor = feedCursor{Table: hashOfName(t.Name), History: t.ID, Origin: origins[0], Time: clock.TimestampOf(t.Now)}
+	r.cursor = feedCursor{Table: hashOfName(t.Name), History: t.ID, Origin: origins[0], Time: clock.TimestampOf(t.Now), MergedAt: t.MergedAt}
 	r.from.DropVersion = r.before.DropVersion
 	if after == cursorNow {
 		r.from.Number = r.before.LastNumber
@@ -180,6 +180,10 @@ func (r *feedRead) start(after string, origins []uint64) error {
 
 func (r *feedRead) resume(c feedCursor) {
 	r.cursor = c
+	if r.table.MergedAt > c.MergedAt { // the restore has added keys without edits
+		r.cursor.MergedAt = r.table.MergedAt
+		r.hasGap = true
+	}
 	r.from = c.Logs[r.self]
 	if r.from.Number > r.before.LastNumber {
 		r.from.Number = 0 // the consumer has followed a log that this node has lost

@@ -36,6 +36,8 @@ type feedCursor struct {
 	Time clock.Timestamp `cbor:"4,keyasint"`
 	// Logs has a position for each member, by the hash of its name. A missing one is at the start.
 	Logs map[uint64]logPosition `cbor:"5,keyasint,omitempty"`
+	// MergedAt is the latest Table.MergedAt of which the consumer has been told.
+	MergedAt int64 `cbor:"6,keyasint,omitempty"`
 }
 
 // logPosition is a consumer's place in the log of one member.

@@ -119,6 +119,21 @@ func TestEditFeedHasAGapInEachSuccessorOfItsTable(t *testing.T) {
 	}
 }
 
+func TestEditFeedHasAGapAfterABackupIsMergedIntoItsTable(t *testing.T) {
+	t.Parallel()
+	ctx, n, c := testContext(t), openWithHistory(t), editConsumer{t: t}
+	must(n.Put(ctx, "stock", oneKey("lamp", "1")))
+	var backup bytes.Buffer
+	must(0, n.Backup(ctx, &backup))
+	require.NoError(t, n.DropTable(ctx, "stock"))
+	must(n.CreateTable(ctx, "stock", historyOptions()))
+	require.Empty(t, c.drain(n))
+	must(n.Restore(ctx, bytes.NewReader(backup.Bytes()), kv.RestoreAs(kv.RestoreMerge)))
+	c.drain(n)
+	c.drain(n)
+	require.Equal(t, 1, c.numGaps)
+}
+
 func TestEditFeedWaitsForAnEditWhichAReplicaThenShows(t *testing.T) {
 	t.Parallel()
 	ctx, n := testContext(t), openWithHistory(t)
