@@ -151,8 +151,12 @@ func (e *Engine) tryUpdate(ctx context.Context, t *table, key string, op operati
 		return out, errors.Is(err, errKeyChanged), err
 	}
 	w.Key, w.If = key, read.unchanged
-	if err := e.checkUpdate(ctx, op.request(ctx, t), &read.entry, &w); err != nil {
+	request := op.request(ctx, t)
+	if err := e.checkUpdate(ctx, request, &read.entry, &w); err != nil {
 		return out, false, err
+	}
+	if request.holderOf(key) != nil {
+		op.TTL = 0 // the home would replace the record's expiry time with the table's default
 	}
 	if t.isPerSite() {
 		if t.isWhole() {

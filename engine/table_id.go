@@ -63,6 +63,14 @@ func EpochOf(e *Engine, table string, id uint64) uint64 {
 	return 0
 }
 
+// CurrentEpoch returns the epoch of a table, or 0 if there is none.
+func CurrentEpoch(e *Engine, table string) uint64 {
+	if t, err := e.shared.store.table(table); err == nil {
+		return t.epoch
+	}
+	return 0
+}
+
 // acceptOldWrites lets devices deliver what they wrote before the restore. It comes last, because an edit
 // of a key that is still to be restored would have nothing to merge with.
 func (o *restoration) acceptOldWrites(ctx context.Context) error {

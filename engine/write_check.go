@@ -341,6 +341,7 @@ func (e *Engine) checkUpdate(ctx context.Context, r writeRequest, there *kv.Entr
 	if !r.table.hasAnyCheck() && !r.isOfHolder(ws) {
 		return nil
 	}
+	e.shared.keepHeldExpiry(&r, there, w)
 	changes := e.shared.changesOfReplacement(r.table, there, w)
 	if err := cmp.Or(r.checkModeForHolder(ws), r.checkHeld(w.Key, there, changes)); err != nil {
 		return err

@@ -165,6 +165,7 @@ func (e *Engine) examineAndCheck(ctx context.Context, r *writeRequest, ws []repl
 		if all[i], err = e.examine(ctx, r, ws[i]); err != nil {
 			return nil, err
 		}
+		e.shared.keepHeldExpiry(r, &all[i].shown, &all[i].stored)
 		changes := all[i].changes()
 		if err := r.checkHeld(ws[i].Key, &all[i].shown, changes); err != nil {
 			return nil, err

@@ -36,6 +36,19 @@ func (r *writeRequest) checkModeForHolder(ws []replica.Write) error {
 	return fmt.Errorf("%w: a holder can write a record only in a three-way table, and %s is not one: create it with --documents", caller.ErrForbidden, r.table.name)
 }
 
+// keepHeldExpiry gives a holder's write the expiry time that its record has, unless it names another. A plain put would
+// otherwise give a permanent record the table's time to live, or make an expiring one permanent.
+func (sh *sharedState) keepHeldExpiry(r *writeRequest, shown *kv.Entry, w *replica.Write) {
+	if w.Delete || r.holderOf(w.Key) == nil {
+		return
+	}
+	byDefault := sh.expiryAfter(ttlOf(r.table, kv.WriteOptions{}))
+	asked := writecheck.Expiry{After: uint64(w.Ends.UnixMilli()), Default: uint64(byDefault.UnixMilli()), IsNew: true}
+	if hasNamedNone := asked.Chosen() == 0; hasNamedNone {
+		w.Ends = instantAt(shown.Expires)
+	}
+}
+
 // checkHeld refuses the changes of a key that its holder may not make.
 func (r *writeRequest) checkHeld(key string, shown *kv.Entry, changes []writecheck.Write) error {
 	holder := r.holderOf(key)

@@ -28,9 +28,10 @@ type Identity struct {
 type HeldPrefix struct {
 	Table  string `json:"table"`
 	Prefix string `json:"prefix"`
-	// NumRecords counts those that her devices copy. HasExcess says that she holds more than the 1,000 that they do.
-	NumRecords int  `json:"records"`
-	HasExcess  bool `json:"excess,omitempty"`
+	// NumRecords counts those that her devices copy. It is nil at a read replica, and until a node has read the table.
+	NumRecords *int `json:"records,omitempty"`
+	// HasExcess says that she holds more than the 1,000 that they copy.
+	HasExcess bool `json:"excess,omitempty"`
 }
 
 // SpaceTables names the tables of an issuer's spaces. Only an administrator is told the Table of their members.

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/base/memlimit"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -29,10 +30,15 @@ func (n *Node) startHolders() (stop func()) {
 
 func (h holdersHost) Now() time.Time { return h.node.clock.Now() }
 
-// WatchSince waits until the node is ready. Before that, a table that it has yet to copy would look absent or empty.
-func (h holdersHost) WatchSince(ctx context.Context, table string, p kv.Pattern, since string) (iter.Seq2[kv.Change, error], error) {
-	if err := h.node.AwaitReady(ctx); err != nil {
-		return nil, err
+// Epoch knows nothing until the node is ready. Before that, a table that it has yet to copy would look absent or empty.
+func (h holdersHost) Epoch(table string) (epoch uint64, isKnown bool) {
+	e := h.node.Engine()
+	if e == nil || !e.Ready() {
+		return 0, false
 	}
+	return engine.CurrentEpoch(e, table), true
+}
+
+func (h holdersHost) WatchSince(ctx context.Context, table string, p kv.Pattern, since string) (iter.Seq2[kv.Change, error], error) {
 	return h.node.WatchSince(ctx, table, p, since)
 }

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 
+	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/model/lost"
 	"github.com/kvnode/kvnode/internal/model/push"
 	"github.com/kvnode/kvnode/kv"
@@ -31,6 +32,12 @@ func (n *Node) CheckLost(ctx context.Context, entry *lost.Entry) (lost.Answer, e
 		return lost.Answer{}, kv.ErrNotReady
 	}
 	return e.CheckLost(ctx, entry)
+}
+
+// HasTableID reports whether a table is still the one that a feed has announced with an ID.
+func (n *Node) HasTableID(table string, id uint64) bool {
+	e := n.Engine()
+	return e != nil && engine.EpochOf(e, table, id) != 0
 }
 
 // PlanRecovery returns the write that brings a lost entry back.

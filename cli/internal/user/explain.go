@@ -51,9 +51,6 @@ func (sh *commands) explain(c *cli.Context) error {
 	if x.Session.Spaces().Service != nil {
 		sh.Notef("this ignores the blocks, limits and erasures that the cluster stores: 'kvnode whoami' with this token asks a node")
 	}
-	if len(x.Session.HeldTables()) > 0 {
-		sh.Notef("this counts no records: 'kvnode whoami' with this token asks a node")
-	}
 	shown := explanationJSON{Identity: httpserver.IdentityOf(x.Session), Unused: x.Unused}
 	return sh.Show(c, shown, func(w *shell.TableWriter) {
 		writeIdentity(w, shown.Identity)

@@ -41,9 +41,12 @@ func writeIdentity(w *shell.TableWriter, id rest.Identity) {
 		w.Row(grant.Role, shell.Printable(grant.String()))
 	}
 	for _, held := range id.Held {
-		note := fmt.Sprintf(" (records: %d)", held.NumRecords)
-		if held.HasExcess {
-			note = fmt.Sprintf(" (records: more than %d, and a device copies only the first %[1]d)", held.NumRecords)
+		var note string
+		switch {
+		case held.HasExcess:
+			note = fmt.Sprintf(" (records: more than %d, and a device copies only the first %[1]d)", *held.NumRecords)
+		case held.NumRecords != nil:
+			note = fmt.Sprintf(" (records: %d)", *held.NumRecords)
 		}
 		w.Row("held", shell.Printable(held.Table+":"+held.Prefix)+note)
 	}

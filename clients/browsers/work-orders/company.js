@@ -7,12 +7,14 @@ import { connect, createServer } from "node:net";
 import { join } from "node:path";
 import process from "node:process";
 import { pathToFileURL } from "node:url";
-import { env, freeAddress, repositoryFile, scratch, shell, startNode } from "../../../internal/server/console/test/nodes.js";
+import {
+  env, freeAddress, repositoryFile, scratch, shell, startNode,
+} from "../../../internal/server/console/test/nodes.js";
 import { addUsers, Network } from "../cluster.js";
 import { signToken } from "../site.js";
 import { Page } from "./page.js";
 
-/** The folders of the application's two versions. Each has the example's files, and the plugin that is built from them. */
+/** The folders of the application's two versions. Each has the example's files and its built plugin. */
 export const VERSIONS = ["v1", "v2"].map((name) => join(process.env.PACKAGE_DIR, "project", name));
 export const GUIDE = readFileSync(repositoryFile("docs/start/business-app.md"), "utf8");
 
@@ -111,7 +113,8 @@ export async function personInNode(name, claims, node) {
   const switchedFetch = async (url, init) => {
     if (!node) throw new TypeError("offline");
     const { pathname, search } = new URL(url);
-    return fetch(node.url + pathname + search, { ...init, signal: AbortSignal.any([link.signal, init.signal ?? []].flat()) });
+    const signal = AbortSignal.any([link.signal, init.signal ?? []].flat());
+    return fetch(node.url + pathname + search, { ...init, signal });
   };
   const token = signToken(name, { claims });
   const store = await open({ url: "http://localhost", tables: ["orders"], token, fetch: switchedFetch, ...inMemory() });
@@ -130,7 +133,8 @@ export async function personInNode(name, claims, node) {
 
 /** Returns a person whose store runs in a browser, which always uses one node. */
 export async function personInBrowser(name, claims, node, site, browser) {
-  const network = await Network.start(node.url), tab = await browser.open(site.url), token = signToken(name, { claims });
+  const network = await Network.start(node.url), tab = await browser.open(site.url);
+  const token = signToken(name, { claims });
   await tab.evaluate(async (url, token) => {
     const paths = ["kvnode/offline", "/work-orders/page.js", "/project/v1/model.js", "/project/v2/model.js"];
     const [{ open }, { Page }, ...versions] = await Promise.all(paths.map((path) => import(path)));

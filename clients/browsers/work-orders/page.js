@@ -25,7 +25,8 @@ export class Page {
    * @param {"fit" | "complete" | "assign" | "reopen" | "retitle"} action
    */
   async edit(action, position, user) {
-    const status = action === "reopen" ? "done" : "open", suitable = this.entries.filter(({ doc }) => doc.status === status);
+    const status = action === "reopen" ? "done" : "open";
+    const suitable = this.entries.filter(({ doc }) => doc.status === status);
     const entry = suitable[Math.floor(position * suitable.length)];
     if (!entry) return undefined;
     if (entry.doc.shape) this.version = 1; // the page has asked for a reload

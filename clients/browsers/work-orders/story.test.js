@@ -1,6 +1,8 @@
 // The application of docs/start/business-app.md at three nodes, with 30 stores, a browser and a back end. Orders are
-// reassigned during network splits and offline spells, the plugin's shape goes up, and nodes and the back end are killed.
-// internal/dev/scripts/work-orders.sh runs it. SEED chooses the edits and the faults, and ROUNDS is the length.
+// reassigned during network splits and offline spells, the plugin's shape goes up, and nodes and the back end are
+// killed. internal/dev/scripts/work-orders.sh runs it.
+//
+// SEED chooses the edits and the faults, and ROUNDS is the length.
 
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
@@ -31,7 +33,8 @@ class Ledger {
 
   note(edit, user) {
     if (!edit) return;
-    const { action, refusal, key, part, version } = edit, label = refusal ? `${action} refused` : `${action} in v${version + 1}`;
+    const { action, refusal, key, part, version } = edit;
+    const label = refusal ? `${action} refused` : `${action} in v${version + 1}`;
     this.counts[label] = (this.counts[label] ?? 0) + 1;
     assert.equal(refusal, action === "retitle" ? "invalid_value" : undefined, `${action} of ${key}`);
     if (action === "fit") this.orders.get(key).parts.push(part);
@@ -44,7 +47,8 @@ async function createOrders(table, technicians, ledger) {
   const entries = Array.from({ length: NUM_ORDERS }, (_, i) => {
     const key = `co/acme/${i}/`, { user } = technicians[i % technicians.length];
     ledger.orders.set(key, { parts: [], assignees: new Set([user]) });
-    return [key, { title: `Order ${i}`, status: "open", priority: "2", minutes: 0, parts: [], holders: { [user]: true } }];
+    const holders = { [user]: true };
+    return [key, { title: `Order ${i}`, status: "open", priority: "2", minutes: 0, parts: [], holders }];
   });
   await table.putMany(entries, { ack: "all" });
 }
@@ -109,8 +113,9 @@ function checkEdits(orders, ledger) {
   assert.deepEqual(new Set(Object.keys(orders)), new Set(ledger.orders.keys()));
   for (const [key, { parts }] of ledger.orders) {
     const { labor, minutes, priority, title, parts: stored } = models[1].read(orders[key]);
-    const wanted = { labor: 5 * parts.length, minutes: undefined, priority: 2, title: `Order ${key.split("/")[2]}`, parts: parts.toSorted() };
-    assert.deepEqual({ labor, minutes, priority, title, parts: stored.map(({ id }) => id).sort() }, wanted, key);
+    const wanted = { labor: 5 * parts.length, minutes: undefined, priority: 2, title: `Order ${key.split("/")[2]}` };
+    assert.deepEqual({ labor, minutes, priority, title }, wanted, key);
+    assert.deepEqual(stored.map(({ id }) => id).sort(), parts.toSorted(), key);
   }
 }
 
@@ -134,7 +139,9 @@ test("the guide's code is that of the example", () => {
   const withoutTypes = example.join("").replaceAll(/^\/\*\*.*\*\/\n/gm, "");
   const blocks = [...GUIDE.matchAll(/^```js\n(.*?)^```/gms)].map(([, code]) => code);
   assert.ok(blocks.length > 0);
-  for (const paragraph of blocks.flatMap((code) => code.split("\n\n"))) assert.ok(withoutTypes.includes(paragraph), paragraph);
+  for (const paragraph of blocks.flatMap((code) => code.split("\n\n"))) {
+    assert.ok(withoutTypes.includes(paragraph), paragraph);
+  }
 });
 
 test("every edit counts once, each completed order has one invoice, and each device has its own orders", async (t) => {
@@ -147,7 +154,8 @@ test("every edit counts once, each completed order has one invoice, and each dev
   ];
   const dispatchers = await hire(["dora", "dirk"], { office: "acme" });
   // She has a technician's name, but works for another company.
-  const [namesake] = await hire(["technician0"], { org: "other" }), everybody = [...technicians, ...dispatchers, namesake];
+  const [namesake] = await hire(["technician0"], { org: "other" });
+  const everybody = [...technicians, ...dispatchers, namesake];
   const story = { ...company, technicians, dispatchers, ledger, backEnd: new BackEnd(company.login) };
   t.after(() => Promise.all([story.backEnd.stop(), ...everybody.map((person) => person.close())]));
   await createOrders(nodes[0].client.table("orders"), technicians, ledger);
@@ -162,11 +170,14 @@ test("every edit counts once, each completed order has one invoice, and each dev
     await Object.values(FAULTS)[round % 3](story);
   }
   const orders = await settle(story);
-  t.diagnostic(JSON.stringify({ ...ledger.counts, invoices: ledger.completed.size, backEndStarts: story.backEnd.numStarts }));
+  const backEndStarts = story.backEnd.numStarts;
+  t.diagnostic(JSON.stringify({ ...ledger.counts, invoices: ledger.completed.size, backEndStarts }));
   checkEdits(orders, ledger);
   for (const technician of technicians) await checkDevice(technician, orders, story);
   assert.deepEqual((await namesake.call("settle")).seen, []);
-  for (const label of ["fit in v1", "fit in v2", "retitle refused", "reopen in v2"]) assert.ok(ledger.counts[label], label);
+  for (const label of ["fit in v1", "fit in v2", "retitle refused", "assign in v2"]) {
+    assert.ok(ledger.counts[label], label);
+  }
   await story.backEnd.stop();
   assert.ok(story.backEnd.invoiced.length > 0);
   assert.deepEqual(story.backEnd.invoiced, [...new Set(story.backEnd.invoiced)]);

@@ -1,4 +1,4 @@
-// Measures a holder's first copy and a change of hands, paired between two nodes of which one has ten times the records.
+// Measures a holder's first copy and a change of hands, paired between two nodes. One has ten times the records.
 //
 // Usage: KVNODE=bin/kvnode node clients/javascript/test/held.bench.js [RECORDS]
 
@@ -51,7 +51,9 @@ await using small = await startNode(options), large = await startNode(options);
 const cases = [await casesAt(small, NUM_RECORDS), await casesAt(large, 10 * NUM_RECORDS)];
 for (const name of Object.keys(cases[0])) {
   const pairs = [];
-  for (let round = 0; round < NUM_ROUNDS; round++) pairs.push([await cases[0][name](round), await cases[1][name](round)]);
+  for (let round = 0; round < NUM_ROUNDS; round++) {
+    pairs.push([await cases[0][name](round), await cases[1][name](round)]);
+  }
   const ms = median(pairs.map(([few]) => few)), ratio = median(pairs.map(([few, many]) => many / few));
-  console.log(`${name}: ${ms.toFixed(1)} ms beside ${NUM_RECORDS} records, and ${ratio.toFixed(2)} times that beside ten times as many`);
+  console.log(`${name}: ${ms.toFixed(1)} ms beside ${NUM_RECORDS} records; ${ratio.toFixed(2)} times at ten times`);
 }

@@ -1,8 +1,10 @@
 // Records that change hands while their holders are offline.
 
 import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { test } from "node:test";
-import { Browser, command, Node, until } from "./nodes.js";
+import { Browser, command, directory, Node, until } from "./nodes.js";
 
 const LIMIT = { timeout: 240_000 }, USERS = ["--users", "users.yaml"], LATER = "2999-01-01T00:00:00Z";
 const root = command("user", "add", "root", "--admin", "*", "--token", ...USERS);
@@ -122,6 +124,22 @@ test("edits that come too late keep their values, and count once she holds the r
   assertSettled(erin);
 });
 
+test("a page refuses at once what a holder may not do to her record", LIMIT, async (t) => {
+  const gina = await logIn(t, "gina"), key = "co/acme/6/", holders = { [gina.user]: true, "dev:old": LATER };
+  await office.put(key, { holders, parts: 1 });
+  await gina.awaitKeys(key);
+  gina.browser.goOffline();
+  for (const value of [{ holders: { ...holders, "dev:ben": true }, parts: 1 }, { parts: 1 }]) {
+    await assert.rejects(gina.orders.put(key, value), { code: "forbidden", message: /cannot change/ });
+  }
+  await assert.rejects(gina.orders.delete(key), { code: "forbidden", message: /cannot delete/ });
+  assertSettled(gina);
+  await gina.orders.put(key, { parts: 2, holders: { "dev:old": LATER, [gina.user]: true } });
+  for (const value of [{ holders }, {}]) await gina.orders.put(`${key}room/`, value);
+  gina.browser.isOffline = false;
+  await gina.store.sync();
+});
+
 test("a change of hands does not send a device its other records again", LIMIT, async (t) => {
   const fred = await logIn(t, "fred"), holders = { [fred.user]: true };
   const keys = Array.from({ length: 200 }, (_, i) => `co/acme/5${String(i).padStart(3, "0")}/`);
@@ -137,4 +155,23 @@ test("a change of hands does not send a device its other records again", LIMIT, 
   await fred.store.sync();
   assert.ok(fred.browser.bytes - before < 40_000, `${fred.browser.bytes - before} bytes, of 400,000 in all records`);
   assertSettled(fred);
+});
+
+test("after a restore, a holder's device lists her newer work as lost", LIMIT, async (t) => {
+  const hugo = await logIn(t, "hugo"), keys = ["co/acme/7/", "co/acme/8/"];
+  const order = { holders: { [hugo.user]: true }, parts: 1 };
+  writeFileSync(join(directory, "token"), root);
+  const asAdmin = (...args) => command(...args, "--addr", node.address, "--token-file", "token");
+  await office.put(keys[0], order);
+  asAdmin("backup", "backup.kv", "orders");
+  await office.put(keys[1], order);
+  await hugo.awaitKeys(...keys);
+  for (const key of keys) await hugo.orders.modify(key, addParts(1));
+  await hugo.store.sync();
+
+  asAdmin("restore", "backup.kv", "orders", "--replace", "--yes");
+  await until(() => hugo.store.status().lost.length === 2);
+  const lost = hugo.store.status().lost.map(({ key, value }) => [key, value.json().parts]).sort();
+  assert.deepEqual(lost, keys.map((key) => [key, 2]));
+  await hugo.awaitKeys(keys[0]);
 });

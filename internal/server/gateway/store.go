@@ -154,7 +154,8 @@ type deviceServer interface {
 	Push(ctx context.Context, user string, writes []push.Write) ([]push.Answer, error)
 	// KnowsDevice reports whether the device of a write has written before.
 	KnowsDevice(user string, w *push.Write) bool
-	// CheckLost and PlanRecovery are for the entries that the cluster may have lost.
+	// HasTableID, CheckLost and PlanRecovery are for the entries that the cluster may have lost.
+	HasTableID(table string, id uint64) bool
 	CheckLost(ctx context.Context, e *lost.Entry) (lost.Answer, error)
 	PlanRecovery(ctx context.Context, e *lost.Entry) (lost.Recovery, error)
 }

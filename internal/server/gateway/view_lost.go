@@ -51,6 +51,8 @@ func (v View) checkLost(ctx context.Context, authorize func(access.Right) error,
 	case errors.Is(err, kv.ErrNoTable) && v.user.Keys(access.Read, e.Table).Has(string(e.Key)): // it may be being restored
 	case errors.Is(err, access.ErrForbidden) && v.isOfFormerMembers(e, epoch):
 		return v.checkVanished(ctx, store, *e, proof)
+	case errors.Is(err, access.ErrForbidden) && v.isOfReplacedRecord(store, e):
+		return checkUnreadable(ctx, store, e)
 	case errors.Is(err, kv.ErrNotReady) && epoch != "": // the entries outside spaces must not wait for the members
 		return lost.Answer{Verdict: lost.Undecided}, nil
 	case errors.Is(err, kv.ErrNoTable), errors.Is(err, access.ErrForbidden):
@@ -65,6 +67,22 @@ func (v View) checkLost(ctx context.Context, authorize func(access.Right) error,
 		return lost.Answer{Verdict: lost.Gone}, nil
 	}
 	return answer, err
+}
+
+// isOfReplacedRecord reports whether an entry is in a record of a table that has been replaced since. Anna has finished an
+// order that was assigned to her after the backup. The restore has ended her right, and only her device has her work.
+func (v View) isOfReplacedRecord(store Node, e *lost.Entry) bool {
+	_, isInRecord := v.user.HoldingOf(e.Table, string(e.Key))
+	return isInRecord && !e.IsFile() && !e.IsDelivered && !store.HasTableID(e.Table, e.TableID)
+}
+
+// checkUnreadable answers for an entry whose key the user may not read, without telling anything of its value.
+func checkUnreadable(ctx context.Context, store Node, e *lost.Entry) (lost.Answer, error) {
+	answer, err := store.CheckLost(ctx, e)
+	if answer.Verdict == lost.Present {
+		answer.Verdict = lost.Lost
+	}
+	return lost.Answer{Verdict: answer.Verdict}, err
 }
 
 // isOfFormerMembers reports whether an entry is in a space, and the table of members was replaced after its epoch.

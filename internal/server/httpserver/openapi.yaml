@@ -2159,11 +2159,11 @@ paths:
                     description: The prefixes under which an end user may write the records that name her as a holder
                     items:
                       type: object
-                      required: [table, prefix, records]
+                      required: [table, prefix]
                       properties:
                         table: {type: string}
                         prefix: {type: string}
-                        records: {type: integer, description: How many of them her devices copy}
+                        records: {type: integer, description: "How many of them her devices copy; absent at a read replica, and until a node has read the table"}
                         excess: {type: boolean, description: "She holds more than the 1,000 that they copy"}
                   spaces:
                     type: array

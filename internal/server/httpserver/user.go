@@ -49,8 +49,13 @@ func IdentityOf(user access.Session) rest.Identity {
 	}
 	for _, table := range user.HeldTables() {
 		for _, held := range user.HeldPrefixes(table) {
-			records, isTruncated := held.Records.List(user.Name(), holders.Holder, held.Prefix)
-			id.Held = append(id.Held, rest.HeldPrefix{Table: table, Prefix: held.Prefix, NumRecords: len(records), HasExcess: isTruncated})
+			shown := rest.HeldPrefix{Table: table, Prefix: held.Prefix}
+			if held.Records.Ready() == nil {
+				records, isTruncated := held.Records.List(user.Name(), holders.Holder, held.Prefix)
+				shown.NumRecords = new(len(records))
+				shown.HasExcess = isTruncated
+			}
+			id.Held = append(id.Held, shown)
 		}
 	}
 	for _, s := range user.AllSpaces() {

@@ -10,8 +10,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/kvnode/kvnode/internal/base/reword"
 	"github.com/kvnode/kvnode/internal/users/holders"
 	"github.com/kvnode/kvnode/internal/users/issuer"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Holders returns the holders of all records, or nil for a nil Guard.
@@ -147,11 +149,22 @@ func (a *account) dependsOnHolders(r Right) bool {
 	})
 }
 
+// isBesideRecords reports whether a key that is in no record lies under a held prefix, and the token does not grant it.
+// The office may have left out a record's last slash, or a holder may have tried to scan the whole company.
+func (a *account) isBesideRecords(role Role, table, key string) bool {
+	isUnder := func(held HeldPrefix) bool { return strings.HasPrefix(key, held.Prefix) }
+	return slices.ContainsFunc(a.heldPrefixes(table), isUnder) && !a.User.keys(role, table).Has(key)
+}
+
 // checkHeld checks the keys of a right that depend on the holders of records, and returns the others.
 func (a *account) checkHeld(r Right) (others []string, _ error) {
 	table := r.tables[0]
 	for _, key := range r.keys {
 		h, ok := a.holdingOf(r.role, table, key)
+		if !ok && a.isBesideRecords(r.role, table, key) {
+			return nil, fmt.Errorf("%w: the user %s may use only the records that name her as a holder, and %.128q is not within one: "+
+				"a record's key has one segment and a slash after its held prefix, as in %s17/", ErrForbidden, a.Name, key, a.heldPrefixes(table)[0].Prefix)
+		}
 		if !ok {
 			others = append(others, key)
 			continue
@@ -163,11 +176,24 @@ func (a *account) checkHeld(r Right) (others []string, _ error) {
 			return nil, fmt.Errorf("%w: the user %s is a former holder of the record %.128q, and can only deliver a device's edits and new attachments",
 				ErrForbidden, a.Name, h.Record)
 		default:
-			return nil, cmp.Or(h.Records.Ready(), fmt.Errorf(`%w: the user %s does not hold the record %.128q: someone who may write it must set "holders": {%[2]q: true}`,
-				ErrForbidden, a.Name, h.Record))
+			return nil, a.refusalOfStranger(h)
 		}
 	}
 	return others, nil
+}
+
+func (a *account) refusalOfStranger(h Holding) error {
+	if err := h.Records.Ready(); err != nil {
+		return err
+	}
+	if h.Records.RoleOf(a.Name, h.Record) == holders.Holder { // the table has been read since the first look
+		return reword.As("not ready: the record has just changed hands: try again", kv.ErrNotReady)
+	}
+	advice := fmt.Sprintf(`someone who may write it must set "holders": {%q: true}`, a.Name)
+	if h.Records.IsMissing() {
+		advice = "there is no eventual table " + h.Records.Name()
+	}
+	return fmt.Errorf("%w: the user %s does not hold the record %.128q: %s", ErrForbidden, a.Name, h.Record, advice)
 }
 
 // heldKeys returns the records in which the user has the role Read or Write. A former holder has only the latter.

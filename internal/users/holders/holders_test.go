@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -21,7 +22,10 @@ const record = "co/acme/17/"
 type node struct {
 	changes chan kv.Change
 	failure chan error
+	epoch   *atomic.Uint64
 }
+
+func (n node) Epoch(string) (uint64, bool) { return n.epoch.Load(), true }
 
 func (node) Now() time.Time { return time.Now() }
 
@@ -54,7 +58,8 @@ func start(tb testing.TB) (*holders.Registry, node) {
 	tb.Helper()
 	template, err := issuer.ParseTemplate("orders:co/{org}/")
 	require.NoError(tb, err)
-	r, n := &holders.Registry{}, node{make(chan kv.Change), make(chan error)}
+	r, n := &holders.Registry{}, node{make(chan kv.Change), make(chan error), new(atomic.Uint64)}
+	n.epoch.Store(1)
 	r.Configure(map[string][]holders.Template{"orders": {template}})
 	tb.Cleanup(r.Start(n))
 	return r, n
@@ -72,6 +77,7 @@ func TestAValueNamesHoldersAndFormerHolders(t *testing.T) {
 		for value, want := range map[string]holders.Role{
 			`true`: holders.Holder, `"2001-01-01T00:00:00.000Z"`: holders.Former, `"2001-01-01T00:00:00+02:00"`: holders.Former,
 			`"2001-01-01T00:00:00.123456"`: holders.Former, `"2001-01-01T08:30"`: holders.Former, `"2001-01-01"`: holders.Former,
+			`"2000-01-01"`: holders.Former, `"2001-01-01 00:00:00+00:00"`: holders.Former, `978307200000`: holders.Former, `1e300`: holders.Former,
 			`"1999-01-01T00:00:00Z"`: holders.None, `false`: holders.None, `null`: holders.None, `"true"`: holders.None, `1`: holders.None, `{}`: holders.None,
 		} {
 			n.send(put(record, `{"app:anna":`+value+`,"app:ben":true}`))
@@ -123,6 +129,14 @@ func TestATableIsReadyOnceReadAndIsReadAgainWithoutAGap(t *testing.T) {
 		listed, _ := orders.List("app:anna", holders.Holder, "co/acme/")
 		require.Equal(t, []string{record}, listed)
 		require.Equal(t, 3, numChanges)
+
+		n.epoch.Store(2)
+		require.ErrorIs(t, orders.Ready(), kv.ErrNotReady, "the table was restored, and the watch has not noticed yet")
+		n.failure <- kv.ErrNoTable
+		n.send(mark(kv.Restarted), put(record, `{"app:anna":true}`))
+		require.ErrorIs(t, orders.Ready(), kv.ErrNotReady)
+		n.send(mark(kv.Synced))
+		require.NoError(t, orders.Ready())
 	})
 }
 

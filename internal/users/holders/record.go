@@ -30,7 +30,7 @@ var (
 	errChangesHolders = errors.New(`a holder cannot change the member "holders": save the record with the holders that it had`)
 	errCreates        = errors.New("a holder cannot create a record, nor bring a deleted one back")
 	errDeletes        = errors.New("a holder cannot delete a record")
-	errExpires        = errors.New("a holder cannot change when a record expires: write it without a time to live")
+	errExpires        = errors.New("a holder cannot change when a record expires: give no time to live, or the one that it has")
 )
 
 // RecordOf returns the record to which a key belongs, if the key begins with a held prefix.
@@ -107,24 +107,33 @@ func endsOfValue(document []byte) ends {
 	}
 	all := make(ends, len(named))
 	for user, value := range named {
-		text, _ := value.(string)
-		if value == true {
-			all[user] = never
-		} else if end, ok := parseTime(text); ok {
-			all[user] = end.UnixMilli()
+		if end, ok := endOf(value); ok {
+			all[user] = end
 		}
 	}
 	return all
 }
 
-// parseTime also accepts what a date picker or Python's isoformat gives. Without a zone, a time is in UTC.
-func parseTime(text string) (time.Time, bool) {
-	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly} {
-		if t, err := time.Parse(layout, text); err == nil {
-			return t, true
+// endOf also accepts the times that programs write by default: JavaScript's Date.now(), Python's str(), and a date
+// picker's. Without a zone, a time is in UTC. A date includes that day.
+func endOf(value any) (end int64, ok bool) {
+	switch value := value.(type) {
+	case bool:
+		return never, value
+	case float64:
+		const lastYear = 253402300800000 // 10000-01-01
+		return int64(min(max(value, 0), lastYear)), true
+	case string:
+		if day, err := time.Parse(time.DateOnly, value); err == nil {
+			return day.AddDate(0, 0, 1).UnixMilli(), true
+		}
+		for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04"} {
+			if t, err := time.Parse(layout, strings.Replace(value, " ", "T", 1)); err == nil {
+				return t.UnixMilli(), true
+			}
 		}
 	}
-	return time.Time{}, false
+	return 0, false
 }
 
 // endsOfEntry returns the holders of a record. If its siblings are not merged, nobody knows yet which of them will count.

@@ -1,9 +1,9 @@
 package holders
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"iter"
 	"slices"
 	"sync"
@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/internal/base/listeners"
+	"github.com/kvnode/kvnode/internal/base/reword"
 	"github.com/kvnode/kvnode/internal/base/wait"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -23,13 +24,15 @@ const (
 )
 
 func notReadyError(table string) error {
-	return fmt.Errorf("%w: this server has not read who holds the records of the table %s: try again, at a node rather than a read replica",
-		kv.ErrNotReady, table)
+	return reword.As("not ready: this server has not read yet who holds the records of the table "+table+": try again", kv.ErrNotReady)
 }
 
 // Node is what a Registry needs of the node that it runs in.
 type Node interface {
 	WatchSince(ctx context.Context, table string, p kv.Pattern, since string) (iter.Seq2[kv.Change, error], error)
+	// Epoch identifies an eventual table, and changes when that is restored or created again. It is 0 if there is none.
+	// isKnown is false while the node is not ready. It must be cheap.
+	Epoch(table string) (epoch uint64, isKnown bool)
 	Now() time.Time
 }
 
@@ -116,43 +119,71 @@ func (r *Registry) startWatchesLocked() {
 
 // follow keeps a table's holders up to date until ctx is done.
 func follow(ctx context.Context, node Node, t *Table) {
-	for token := kv.SinceStart; ctx.Err() == nil; {
-		var err error
-		token, err = watch(ctx, node, t, token)
-		switch {
-		case errors.Is(err, context.DeadlineExceeded):
+	for w := (watcher{node: node, table: t}); ctx.Err() == nil; {
+		if err := w.watch(ctx); errors.Is(err, context.DeadlineExceeded) {
 			t.dropEnded()
-			continue
-		case errors.Is(err, kv.ErrNoTable):
-			t.apply(&kv.Change{Mark: kv.Restarted})
-			t.apply(&kv.Change{Mark: kv.Synced})
-			token = kv.SinceStart
-		case !errors.Is(err, kv.ErrOverloaded):
-			token = kv.SinceStart // the table may have been restored, and the token be of the earlier one
+		} else {
+			wait.Sleep(ctx, retryInterval)
 		}
-		wait.Sleep(ctx, retryInterval)
 	}
 }
 
-// watch returns the token from which the next one continues.
-func watch(ctx context.Context, node Node, t *Table, token string) (string, error) {
+// watcher has what one watch of a table passes on to the next.
+type watcher struct {
+	node  Node
+	table *Table
+	// token is empty, or resumes the table with this epoch.
+	token string
+	epoch uint64
+}
+
+func (w *watcher) watch(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, watchPeriod)
 	defer cancel()
-	changes, err := node.WatchSince(ctx, t.name, kv.Pattern{Key: "*/"}, token)
-	if err != nil {
-		return token, err
+	name := w.table.name
+	epoch, isKnown := w.node.Epoch(name)
+	switch {
+	case !isKnown:
+		return kv.ErrNotReady
+	case epoch == 0:
+		w.table.beginReading()
+		w.table.finishReading(0)
+		return kv.ErrNoTable
+	case epoch != w.epoch:
+		w.epoch = epoch
+		w.token = ""
 	}
+	changes, err := w.node.WatchSince(ctx, name, kv.Pattern{Key: "*/"}, cmp.Or(w.token, kv.SinceStart))
+	if err != nil {
+		w.token = "" // it may be the cause
+		return err
+	}
+	if current, _ := w.node.Epoch(name); current != epoch {
+		return kv.ErrNotReady // the table has just been replaced, and the watch may be of either
+	}
+	return w.apply(changes)
+}
+
+func (w *watcher) apply(changes iter.Seq2[kv.Change, error]) error {
 	isSynced := false
 	for c, err := range changes {
-		if err != nil {
-			return token, err
+		switch {
+		case err != nil:
+			return err
+		case c.Mark == kv.Restarted:
+			w.token = "" // a watch that resumed in the middle of the keys would miss the others
+			w.table.beginReading()
+		case c.Mark == kv.Synced:
+			isSynced = true
+			w.table.finishReading(w.epoch)
+		case c.Mark == "":
+			w.table.applyEntry(&c)
 		}
-		t.apply(&c)
-		if isSynced = isSynced || c.Mark == kv.Synced; isSynced && c.Token != "" {
-			token = c.Token
+		if isSynced && c.Token != "" {
+			w.token = c.Token
 		}
 	}
-	return token, ctx.Err()
+	return nil
 }
 
 // Table returns the holders of a table that Configure has named.

@@ -23,8 +23,10 @@ type Table struct {
 	registry *Registry
 	bytes    atomic.Int64
 
-	mu      sync.RWMutex // guards the fields below
-	isReady bool
+	mu sync.RWMutex // guards the fields below
+	// epoch is that of the table which has been read completely, if isRead is set.
+	epoch   uint64
+	isRead  bool
 	records map[string]record
 	// lists has the end of each holder's rights, under the keys of listKey.
 	lists ordered.Map[string, int64]
@@ -45,15 +47,27 @@ func newTable(name string, r *Registry) *Table {
 // Name returns the name of the table.
 func (t *Table) Name() string { return t.name }
 
-// Ready returns an error that wraps kv.ErrNotReady until the table has been read. A user would otherwise seem to hold
-// nothing after a restart, and her device would drop its records.
+// Ready returns an error that wraps kv.ErrNotReady until the node's present table has been read. A user would otherwise
+// seem to hold nothing after a restart or a restore, and her device would drop its records.
 func (t *Table) Ready() error {
+	run := t.registry.running.Load()
+	if run == nil {
+		return notReadyError(t.name)
+	}
+	epoch, isKnown := run.node.Epoch(t.name)
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	if !t.isReady {
+	if !isKnown || !t.isRead || t.epoch != epoch {
 		return notReadyError(t.name)
 	}
 	return nil
+}
+
+// IsMissing reports whether the node has found no such table.
+func (t *Table) IsMissing() bool {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.isRead && t.epoch == 0
 }
 
 // RoleOf returns what a user is to a record now.
@@ -103,20 +117,11 @@ func listKey(user string, end int64, key string) string {
 	return listOf(user, roleOf(end), key[:segmentStart]) + key[segmentStart:]
 }
 
-// apply records an event of the table's watch.
-func (t *Table) apply(c *kv.Change) {
-	switch c.Mark {
-	case kv.Restarted:
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		t.reading++
-	case kv.Synced:
-		t.finishReading()
-	case kv.Progressed:
-		// Only the token has changed.
-	default:
-		t.applyEntry(c)
-	}
+// beginReading precedes all keys of the table.
+func (t *Table) beginReading() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.reading++
 }
 
 func (t *Table) applyEntry(c *kv.Change) {
@@ -139,7 +144,7 @@ func (t *Table) applyEntry(c *kv.Change) {
 }
 
 // finishReading removes the records that the watch has not yielded since its last start.
-func (t *Table) finishReading() {
+func (t *Table) finishReading(epoch uint64) {
 	changed := map[string]bool{}
 	t.mu.Lock()
 	for key, r := range t.records {
@@ -147,7 +152,8 @@ func (t *Table) finishReading() {
 			t.setLocked(key, nil, changed)
 		}
 	}
-	t.isReady = true
+	t.epoch = epoch
+	t.isRead = true
 	t.mu.Unlock()
 	t.registry.notify(changed)
 }

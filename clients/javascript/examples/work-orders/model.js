@@ -35,7 +35,8 @@ export const shape = 2;
 
 /** @type {(order: any) => Order} */
 export function upgrade({ minutes, ...order }) {
-  return { labor: minutes, ...order, priority: Number(order.priority) };
+  if (typeof order.priority === "string") order.priority = Number(order.priority);
+  return { labor: minutes, ...order };
 }
 
 /** @type {(doc: any) => Order} */

@@ -56,6 +56,30 @@ export async function storeAuthor(leader, identity, token) {
 }
 
 /**
+ * Reports whether a key is that of a record which the user may write only as its holder.
+ * @param {Step} step
+ * @param {string} table
+ * @param {Key} key
+ */
+export async function isHeldRecord(step, table, key) {
+  /** @type {Author | undefined} */
+  const author = await step.records.get(RECORD);
+  if (!author || mayWrite(author, table, key)) return false;
+  return author.held.some((held) => held.table === table && recordOf(held.prefix, key) === key);
+}
+
+/** @type {(author: Author, table: string, key: Key) => boolean} */
+function mayWrite({ writable }, table, key) {
+  return writable.some((grant) => matches(grant.table, table) && key.startsWith(grant.prefix));
+}
+
+/** @type {(prefix: Key, key: Key) => Key | undefined} */
+function recordOf(prefix, key) {
+  const segment = key.startsWith(prefix) && /^[^/]+\//.exec(key.slice(prefix.length));
+  return segment ? prefix + segment[0] : undefined;
+}
+
+/**
  * Returns the user who writes a key, unless the page does not know all about her.
  * @param {Step} step
  * @param {string} table
@@ -93,19 +117,20 @@ async function roleOf(step, author, table, key) {
  * @param {{table: string, key: Key, isReadable: boolean}} written
  * @param {(table: string, key: Key) => Promise<any>} read Returns a document of the copy.
  */
-export async function roleInRecord({ name, writable, held }, { table, key, isReadable }, read) {
-  if (writable.some((grant) => matches(grant.table, table) && key.startsWith(grant.prefix))) return "";
+export async function roleInRecord(author, { table, key, isReadable }, read) {
+  const { name, held } = author;
+  if (mayWrite(author, table, key)) return "";
   // The key may be in a table of --held-with, and its record in another.
   const records = held.flatMap(({ table, prefix }) => {
-    const segment = key.startsWith(prefix) && /^[^/]+\//.exec(key.slice(prefix.length));
-    return segment ? [{ table, key: prefix + segment[0] }] : [];
+    const record = recordOf(prefix, key);
+    return record ? [{ table, key: record }] : [];
   });
   if (records.length === 0) return "";
   // A former holder reads nothing, so the record has left her copy.
   if (!isReadable) return "former";
   for (const record of [...records.filter((one) => one.table === table), ...records]) {
     const holding = (await read(record.table, record.key))?.holders?.[name];
-    if (holding !== undefined) return typeof holding === "string" ? "former" : "holder";
+    if (holding !== undefined) return holding === true ? "holder" : "former";
   }
   return "holder";
 }

@@ -139,7 +139,9 @@ export async function replacedBy(step, { table, copy, isNew, rows }) {
   const seenAt = [...held.values()].reduce((time, { editedAt }) => Math.max(time, editedAt), old.seenAt ?? 0);
   const replaced = [...held.values()].filter((one) => {
     const stays = !copy?.awaited.has(one.key) && keeps(rows.get(one.key), one);
-    const wasWritable = hasOtherMembers(old, copy) && hasKey(old.write, one.key);
+    // A restore can also take a record away from its holder. A node tells that from a right that has ended.
+    const mayHaveLostRight = hasOtherMembers(old, copy) || copy?.id !== old.id;
+    const wasWritable = mayHaveLostRight && hasKey(old.write, one.key);
     return !stays && (wasWritable || hasKey((copy ?? old).write, one.key));
   });
   const former = formerMembers(old, copy);

@@ -2,9 +2,11 @@
 // asks the plugin. Where the page lacks one of its inputs, it accepts the write.
 
 import { nodeError } from "../errors.js";
-import { userOfWrite } from "./author.js";
+import { isHeldRecord, userOfWrite } from "./author.js";
+import { plainEntry } from "./entries.js";
 import { exactHandlerOf } from "./handler.js";
 import { quote } from "./plugin-check.js";
+import { isSameValue } from "./same-document.js";
 import { idOf, isEqual, keyBytes } from "./wire.js";
 
 /** @import { Step } from "./database.js" */
@@ -25,6 +27,19 @@ import { idOf, isEqual, keyBytes } from "./wire.js";
  */
 
 const MAX_EXPIRES = 2 ** 48 - 1;
+
+/**
+ * Refuses a holder's write that deletes her record or changes its holders, as CheckEdit in package holders does.
+ * @param {Step} step
+ * @param {Attempt} attempt
+ */
+export async function refuseAsHolder(step, { table, key, shown, seen, value }) {
+  if (!key.endsWith("/") || !await isHeldRecord(step, table, key)) return;
+  const [before, after] = [seen ? seen.value : shown, value].map((one) => plainEntry(key, one).doc?.holders);
+  if (before === undefined || isSameValue(before, after)) return;
+  const cause = value ? 'a holder cannot change the member "holders"' : "a holder cannot delete a record";
+  throw nodeError({ code: "forbidden", message: `not allowed: key ${quote(key)}: ${cause}` });
+}
 
 /**
  * Throws the error that a node would give.

@@ -13,10 +13,18 @@ export function isSameDocument(one, other) {
   if (!other) return false;
   if (isEqual(one, other)) return true;
   try {
-    return stringifyJSON(sortMembers(parseJSON(toText(one)))) === stringifyJSON(sortMembers(parseJSON(toText(other))));
+    return isSameValue(parseJSON(toText(one)), parseJSON(toText(other)));
   } catch {
     return false; // they are not JSON
   }
+}
+
+/**
+ * Is isSameDocument for parsed values.
+ * @type {(one: unknown, other: unknown) => boolean}
+ */
+export function isSameValue(one, other) {
+  return stringifyJSON(sortMembers(one ?? null)) === stringifyJSON(sortMembers(other ?? null));
 }
 
 /** @type {(value: any) => unknown} */

@@ -20,7 +20,7 @@ import { checkCopied, checkFollowed, spanOf } from "./prefixes.js";
 import { isCorrectable } from "./queue/corrections.js";
 import { hashOfKey, lacksSave } from "./queue/links.js";
 import { MAX_VALUE_BYTES } from "./queue/records.js";
-import { refuseAsPlugin } from "./refusals.js";
+import { refuseAsHolder, refuseAsPlugin } from "./refusals.js";
 import { mergeToShow } from "./stand-in.js";
 import { boundsOf, inOrder, LiveView, readRange } from "./view.js";
 import { idOf, isEqual, keyBytes, toKey } from "./wire.js";
@@ -426,7 +426,9 @@ export class DeviceTable extends TableHistory {
    */
   async #check(step, attempt, isWanted = true) {
     // An editor would lose what is typed after a refusal.
-    if (isWanted && !this.#isForTyping) await refuseAsPlugin(step, this.#store.handlers, attempt);
+    if (!isWanted || this.#isForTyping) return;
+    await refuseAsHolder(step, attempt);
+    await refuseAsPlugin(step, this.#store.handlers, attempt);
   }
 
   static {
@@ -508,7 +510,7 @@ function checkAccess(step, table, key, role) {
   checkCopied(step.meta, table, spanOf(key));
   if (hasKey(copy[role], key)) return copy;
   const isInSpace = copy.spaces !== undefined && key.startsWith("space/");
-  const advice = isInSpace ? "check their role in its space, and its author" : "check its prefix";
+  const advice = isInSpace ? "check their role in its space, and its author" : "check its prefix, or its holders";
   const message = `the user may not ${role} this key of the table ${table}: ${advice}`;
   throw nodeError({ code: "forbidden", message });
 }

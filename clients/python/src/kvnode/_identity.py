@@ -20,7 +20,7 @@ class HeldPrefix:
 
     table: str
     prefix: str
-    records: int
+    records: int | None
     excess: bool
 
 
@@ -38,5 +38,5 @@ class Identity:
 def decode_identity(raw: dict[str, Any]) -> Identity:
     expires = datetime.fromisoformat(raw["expires"]) if raw.get("expires") else None
     grants = [Grant(grant["role"], grant["table"], grant.get("prefix", "")) for grant in raw.get("grants") or []]
-    held = [HeldPrefix(h["table"], h["prefix"], h["records"], h.get("excess", False)) for h in raw.get("held", [])]
+    held = [HeldPrefix(h["table"], h["prefix"], h.get("records"), h.get("excess", False)) for h in raw.get("held", [])]
     return Identity(raw.get("name"), raw.get("end_user", False), expires, grants, held)

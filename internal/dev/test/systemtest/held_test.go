@@ -71,9 +71,8 @@ func (c company) awaitRecords(t *testing.T, at httpServer, name string, n int) {
 	t.Helper()
 	client := c.technician(t, name).at(t, at, "")
 	await(t, func() bool {
-		_, err := client.Get(testContext(t), "orders", "co/acme/none/")
-		isReady := strings.Contains(fmt.Sprint(err), "does not hold")
-		return isReady && must(client.WhoAmI(testContext(t))).Held[0].NumRecords == n
+		held := must(client.WhoAmI(testContext(t))).Held[0].NumRecords
+		return held != nil && *held == n
 	})
 }
 
@@ -157,6 +156,7 @@ func TestAHolderUsesHerRecordAsAPrefix(t *testing.T) {
 		must(ben.Delete(ctx, "orders", []string{order17 + "note"}))
 		require.ErrorIs(t, errOf(ben.Count(ctx, "orders", kv.Query{Prefix: "co/acme/"})), access.ErrForbidden)
 		require.ErrorContains(t, errOf(ben.Get(ctx, "orders", "co/acme/170/")), "does not hold")
+		require.ErrorContains(t, errOf(ben.Get(ctx, "orders", "co/acme/17")), "one segment and a slash")
 	}
 	require.Contains(t, string(must(c.node.Get(ctx, "orders", order17)).Value), `"parts":3`)
 
@@ -217,6 +217,31 @@ func TestAHolderCannotChangeHoldersNorDeleteOrExpireHerRecord(t *testing.T) {
 	require.Equal(t, kv.BlockedForbidden, pushEdit(t, ben, id, read, withValue(edited)).Reason)
 	require.ErrorIs(t, errOf(ben.Put(ctx, "orders", oneKey(order17, edited))), access.ErrForbidden)
 	require.ErrorIs(t, errOf(c.node.Get(ctx, "orders", order17)), kv.ErrNotFound)
+}
+
+func TestAHoldersPlainPutKeepsTheExpiryOfHerRecord(t *testing.T) {
+	t.Parallel()
+	for _, byDefault := range []kv.TTL{"", "90d"} {
+		ctx, o := testContext(t), documentsWithSums()
+		o.TTL = byDefault
+		c := openCompany(t, o)
+		ben, id := c.technician(t, "ben").at(t, c.node, ""), c.idOfOrders(t)
+		for _, ttl := range []time.Duration{time.Hour, kv.Forever} {
+			must(c.node.Put(ctx, "orders", oneKey(order17, orderWith(withBen, `"parts":1`)), kv.WithTTL(ttl)))
+			c.awaitRecords(t, c.node, "ben", 1)
+			before := must(ben.Get(ctx, "orders", order17))
+			must(ben.Put(ctx, "orders", oneKey(order17, orderWith(withBen, `"parts":2`))))
+			must(ben.Put(ctx, "orders", oneKey(order17, orderWith(withBen, `"parts":3`)), rest.IfPresent()))
+			require.Equal(t, push.Delivered, pushEdit(t, ben, id, before, func(w *push.Write) {
+				w.Value = []byte(orderWith(withBen, `"parts":2`))
+				w.KeepsExpiry = false
+			}).Outcome)
+			after := must(ben.Get(ctx, "orders", order17))
+			require.Contains(t, string(after.Value), `"parts":4`)
+			require.Equal(t, before.Expires, after.Expires, "%q, %v", byDefault, ttl)
+		}
+		closeNode(t, c.node)
+	}
 }
 
 func TestAHolderCannotWriteWhereTheLastWriteWins(t *testing.T) {

@@ -77,7 +77,8 @@ func (m *Machine) setAside(old *table, d *draft) {
 	if !isWritable {
 		return
 	}
-	keepsOldRights := d.phase == absent || hasOtherMembers(old.access, d.access)
+	// A restore can also take a record away from its holder. A core tells that from a right that has ended.
+	keepsOldRights := d.phase == absent || d.id != old.id || hasOtherMembers(old.access, d.access)
 	if !d.isFullCopy && !keepsOldRights {
 		return
 	}
