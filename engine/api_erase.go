@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/model/backend"
 	"github.com/kvnode/kvnode/internal/model/erasure"
 	"github.com/kvnode/kvnode/internal/model/tablerules"
@@ -107,12 +106,8 @@ func (sh *sharedState) checkErasure(r *erasureRequest) error {
 
 // latestTimeOf returns the latest time among the marks and versions of some keys. Their writers' clocks may be ahead
 // of this node's.
-func (sh *sharedState) latestTimeOf(t *table, keys iter.Seq[string]) (latest erasure.Time) {
-	// A node whose clock is ahead creates a key during a network split, and Anna opens it. Then the key is merged with
-	// an older one, or deleted. Its versions no longer have the creation time that her form has.
-	for _, p := range t.parts {
-		p.view(func(r *replica.Replica) { latest = max(latest, r.LatestCreation()) })
-	}
+func (sh *sharedState) latestTimeOf(t *table, keys iter.Seq[string]) erasure.Time {
+	latest := sh.latestCreation(t)
 	for key := range keys {
 		latest = max(latest, sh.erased(t, key).Latest)
 		for _, v := range t.partition(key).versions(key) {

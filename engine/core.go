@@ -265,6 +265,7 @@ func (c *Core) cleanUp() {
 	c.deleteStagings()
 	c.evictor.tick()
 	c.eraser.scan()
+	c.eraser.recordCreations()
 	c.home.cleaner.tick()
 	c.pruneHistory()
 	c.queries.expire()

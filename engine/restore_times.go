@@ -77,11 +77,18 @@ func (sh *sharedState) isDroppedForRestore(table string) bool {
 }
 
 func (sh *sharedState) setRestoreTime(event uint64, at int64) error {
-	if sh.restoreTime(event) == at {
+	return sh.setEventTime(keyBackupTimes, event, at)
+}
+
+func (sh *sharedState) restoreTime(event uint64) int64 { return sh.eventTime(keyBackupTimes, event) }
+
+// setEventTime changes a list of eventTime in the catalogue. A full list loses its oldest element.
+func (sh *sharedState) setEventTime(key string, event uint64, at int64) error {
+	if sh.eventTime(key, event) == at {
 		return nil
 	}
-	_, events, err := sh.decideCatalogue(keyBackupTimes, sh.stamp(), func(held []replica.Version) ([]byte, error) {
-		all := slices.DeleteFunc(sh.eventTimesIn(held), func(e eventTime) bool { return e.Event == event })
+	_, events, err := sh.decideCatalogue(key, sh.stamp(), func(held []replica.Version) ([]byte, error) {
+		all := slices.DeleteFunc(latestOfEach(sh.eventTimesIn(held)), func(e eventTime) bool { return e.Event == event })
 		all = slices.Insert(all, 0, eventTime{Event: event, Time: at})
 		return sh.codec.Encode(all[:min(len(all), catalogue.MaxRestoredTables)]), nil
 	})
@@ -89,9 +96,9 @@ func (sh *sharedState) setRestoreTime(event uint64, at int64) error {
 	return err
 }
 
-// restoreTime returns 0 for an event that has not happened.
-func (sh *sharedState) restoreTime(event uint64) (at int64) {
-	for _, e := range sh.eventTimesIn(sh.store.catalogue.versions(keyBackupTimes)) {
+// eventTime returns 0 for an event that has not happened.
+func (sh *sharedState) eventTime(key string, event uint64) (at int64) {
+	for _, e := range sh.eventTimesIn(sh.store.catalogue.versions(key)) {
 		if e.Event == event {
 			at = max(at, e.Time)
 		}
@@ -106,6 +113,20 @@ func (sh *sharedState) eventTimesIn(versions []replica.Version) (all []eventTime
 		}
 	}
 	return all
+}
+
+// latestOfEach leaves one element for each event. The lists of nodes that write at once have most events in common.
+func latestOfEach(all []eventTime) (distinct []eventTime) {
+	places := map[uint64]int{}
+	for _, e := range all {
+		if at, isListed := places[e.Event]; isListed {
+			distinct[at].Time = max(distinct[at].Time, e.Time)
+			continue
+		}
+		places[e.Event] = len(distinct)
+		distinct = append(distinct, e)
+	}
+	return distinct
 }
 
 // What the catalogue records for the files that a restore has lost; see api_lost.go.

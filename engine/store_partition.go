@@ -31,6 +31,8 @@ type partition struct {
 	abbreviations abbreviations
 	// givenExpiries keeps a node with an unchecked clock from deleting keys early.
 	givenExpiries givenExpiries
+	// creations is that of the table. It is nil for the catalogue.
+	creations *creationTimes
 	// backlogBytes is this partition's share of the send backlog.
 	backlogBytes int
 	hasOutgoing  atomic.Bool
@@ -82,6 +84,9 @@ func (p *partition) unlock() {
 	}
 	if expires := p.rep.HasEndings(); expires != p.expires.Load() {
 		p.expires.Store(expires)
+	}
+	if stored := p.rep.Creations(); stored.Latest != 0 && p.creations != nil {
+		p.creations.add(stored)
 	}
 	p.countLargeChangeLocked()
 	p.mu.Unlock()

@@ -36,6 +36,8 @@ type table struct {
 	meters   *meterCache
 	checks   *tableChecks
 	busy     *busyDocuments
+	// creations has the creation times that this node has stored; see erase_creations.go.
+	creations *creationTimes
 	// batches is used only by a Redis table.
 	batches *batchState
 	// storageChange is the last change of the table's storage. isPersistent is set if the table is
@@ -53,12 +55,14 @@ func newTable(name string, epoch uint64, o kv.TableOptions, self clock.Actor) *t
 	t.schema = schema.New(o.Schema)
 	t.meters, t.checks = &meterCache{}, &tableChecks{}
 	t.busy = &busyDocuments{}
+	t.creations = &creationTimes{}
 	t.log.OnRejudge(t.reindex)
 	for i := range t.parts {
 		t.parts[i] = &partition{
-			id:       catalogue.PartitionID{Table: name, Epoch: epoch, Index: i},
-			rep:      replica.New(self, replicaOptions(o)),
-			listener: t.log.Listener(i),
+			id:        catalogue.PartitionID{Table: name, Epoch: epoch, Index: i},
+			rep:       replica.New(self, replicaOptions(o)),
+			listener:  t.log.Listener(i),
+			creations: t.creations,
 		}
 		t.parts[i].rep.Listen(t.parts[i].listener)
 	}

@@ -13,13 +13,26 @@ func (v *Version) Provenance() erasure.Provenance { return v.metadata().StoredPr
 // KnowsErasures reports whether the replica has ever stored a version whose provenance has a mark.
 func (r *Replica) KnowsErasures() bool { return r.objects.knowsErasures }
 
-// LatestCreation returns the latest creation time from a clock that the replica has stored since it was loaded, or 0.
-func (r *Replica) LatestCreation() erasure.Time { return r.objects.latestCreation }
+// Creations describes the creation times that were read from a clock. Each is 0 if there is none.
+type Creations struct {
+	Latest erasure.Time
+	// BesideOlder is the latest of a version that had a sibling with an earlier one, which their merge inherits.
+	BesideOlder erasure.Time
+}
 
-func (cs *cells) noteProvenance(p erasure.Provenance) {
+// Creations covers all versions that the replica has stored since it was loaded.
+func (r *Replica) Creations() Creations { return r.objects.creations }
+
+// noteProvenance is called for each version that is stored with a provenance. oldest is the earliest creation time in its key.
+func (cs *cells) noteProvenance(p erasure.Provenance, oldest erasure.Time) {
 	cs.knowsErasures = cs.knowsErasures || p.HasMark()
-	if p.Created() > p.Mark().Time {
-		cs.latestCreation = max(cs.latestCreation, p.Created())
+	created := p.Created()
+	if isFromClock := created > p.Mark().Time; !isFromClock {
+		return
+	}
+	cs.creations.Latest = max(cs.creations.Latest, created)
+	if created > oldest {
+		cs.creations.BesideOlder = max(cs.creations.BesideOlder, created)
 	}
 }
 

@@ -197,8 +197,8 @@ type cells struct {
 	bytes int64
 	// These are the results of Replica.HasAuthors, NamesWriters and KnowsErasures.
 	hasMetadata, namesWriters, knowsErasures bool
-	// latestCreation is the result of Replica.LatestCreation.
-	latestCreation erasure.Time
+	// creations is the result of Replica.Creations.
+	creations Creations
 	// scratch is nil unless values may leave memory.
 	scratch Scratch
 	counts  SpillCounts
@@ -306,11 +306,15 @@ func (cs *cells) setContext(c *cell, ctx clock.Context) bool {
 // borrowed, e is updated to point to the cell's own copy.
 func (cs *cells) replace(old *cell, e *entry) *cell {
 	cs.release(old)
+	var oldest erasure.Time
 	for i := range e.Versions {
 		cs.hasMetadata = cs.hasMetadata || e.Versions[i].metadata() != nil
 		cs.namesWriters = cs.namesWriters || e.Versions[i].Notes().Stamps().HasWriters()
 		if p := e.Versions[i].Provenance(); p != "" {
-			cs.noteProvenance(p)
+			if oldest == 0 {
+				oldest = OldestProvenance(e.Versions).Created()
+			}
+			cs.noteProvenance(p, oldest)
 		}
 	}
 	if len(e.Versions) == 1 && cs.isFlat(e.at.key, &e.Versions[0]) {
