@@ -193,6 +193,8 @@ for (const [field, places] of [["title", [["/title"]]], ["note", []]]) {
     await table.save(own, { n: 10, [field]: "mine" });
     await store.sync();
     assert.equal((await table.get("k")).json().title, "two");
+    // The list may have come from a node that does not have the report yet. It is then fetched again.
+    await until(() => store.status().overlaps.length >= places.length);
     assert.deepEqual(store.status().overlaps.map((overlap) => overlap.places), places);
   });
 }
