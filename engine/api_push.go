@@ -208,7 +208,7 @@ func (e *Engine) pushOne(ctx context.Context, t *table, user string, w *push.Wri
 		if err == nil && request.endUser != nil {
 			err = e.shared.checkEndUserReceiptsLocked(t, ws[0].Receipt)
 		}
-		e.shared.dateReceiptLocked(t, &ws[0])
+		e.shared.dateReceiptLocked(t, ws[0].Receipt)
 		return cmp.Or(err, invalid, e.shared.checkTargetLocked(t, w, checks))
 	})
 	switch {

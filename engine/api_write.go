@@ -43,6 +43,9 @@ func (e *Engine) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv.
 		}
 		return e.putSave(ctx, table, ws, kvs, o)
 	}
+	if u, isUpload := uploadOf(ctx); isUpload && len(ws) == 1 {
+		return e.putUpload(ctx, table, u, ws, kvs, o)
+	}
 	return e.write(ctx, table, ws, kvs, o)
 }
 

@@ -49,9 +49,7 @@ var errUserReceiptsFull = fmt.Errorf("%w: the nodes keep too many receipts for t
 // a watermark that never rises. Above the limit, it accepts only a device's oldest undelivered write, whose receipt replaces
 // all earlier ones. So an honest device gets slower, but is never stuck.
 func (sh *sharedState) checkEndUserReceiptsLocked(t *table, r *receipt.Receipt) error {
-	// Deletes are never refused for room, so their receipts could take what is kept for small prefixes.
-	limit := min(receipt.LargeUserBytes, sh.endUserRoom().Allowance(0)/4)
-	if !sh.receipts.totals.UserExceeds(r.User, limit) {
+	if !sh.exceedsReceiptLimit(r.User) {
 		return nil
 	}
 	reusesNumber := func(p *partition) bool { return p.rep.Receipts().HasNumber(r.Sender, r.Number) }
@@ -59,6 +57,12 @@ func (sh *sharedState) checkEndUserReceiptsLocked(t *table, r *receipt.Receipt) 
 		return errUserReceiptsFull
 	}
 	return nil
+}
+
+func (sh *sharedState) exceedsReceiptLimit(endUser string) bool {
+	// Deletes are never refused for room, so their receipts could take what is kept for small prefixes.
+	limit := min(receipt.LargeUserBytes, sh.endUserRoom().Allowance(0)/4)
+	return sh.receipts.totals.UserExceeds(endUser, limit)
 }
 
 // receiptDropInterval is the time between searches for needless receipts.
@@ -146,8 +150,7 @@ func (t *table) horizonLocked() (horizon int64) {
 
 // dateReceiptLocked raises the send time in the receipt of a write that is about to be applied. The receipt's watermark
 // replaces the receipts of writes with lower numbers, which may have been sent later than this one was first.
-func (sh *sharedState) dateReceiptLocked(t *table, w *replica.Write) {
-	r := w.Receipt
+func (sh *sharedState) dateReceiptLocked(t *table, r *receipt.Receipt) {
 	if r.SendTime == 0 {
 		return
 	}

@@ -67,6 +67,28 @@ test("a former holder's edits and photos arrive once, and the record leaves her 
   await ben.awaitKeys(key, `${key}note`);
 });
 
+test("a former holder's repeated upload does not bring a removed photo back", LIMIT, async (t) => {
+  const gina = await logIn(t, "gina"), key = "co/acme/6/";
+  await office.put(key, { holders: { [gina.user]: true } });
+  await gina.awaitKeys(key);
+  await setHolders(key, { [gina.user]: LATER });
+  await gina.awaitKeys();
+  for (const removal of ["delete", "erase"]) {
+    gina.browser.intercept = async (_, send, { method }) => {
+      if (method !== "PUT") return send();
+      gina.browser.intercept = (_, next) => next();
+      assert.ok((await send()).ok);
+      await photos[removal](key + removal);
+      throw new TypeError("the answer is lost");
+    };
+    await gina.store.attachments("photos").put(key + removal, new Blob([new Uint8Array(5000)]));
+    await assert.rejects(gina.store.sync(), { details: { reason: "diverged" } });
+    assert.equal((await photos.get(key + removal)).exists, false);
+    await gina.store.discard(gina.store.status().blocked[0]);
+  }
+  assertSettled(gina);
+});
+
 test("an open form can still save after its record has changed hands", LIMIT, async (t) => {
   const carl = await logIn(t, "carl"), key = "co/acme/2/";
   await office.put(key, { holders: { [carl.user]: true }, parts: 10, title: "Boiler" });

@@ -223,24 +223,43 @@ test("a move that two people make counts once, and locks out version 0.2.0", LIM
   assert.deepEqual((await notes.get("twice/b")).json(), { n: 5 });
 });
 
-test("an upload whose answer was lost does not undo an erasure", LIMIT, async (t) => {
-  const { browser, store, photos } = await logIn(t, "repeat");
-  browser.intercept = async (_, send, { method }) => {
-    const response = await send();
-    if (method !== "PUT") return response;
-    await files.erase("repeat/erased");
-    throw new TypeError("the answer is lost");
+for (const removal of ["erase", "delete"]) {
+  test(`an upload whose answer was lost does not bring a file back: ${removal}`, LIMIT, async (t) => {
+    const prefix = `repeat-${removal}/`, { browser, store, photos } = await logIn(t, `repeat-${removal}`);
+    browser.intercept = async (_, send, { method }) => {
+      const response = await send();
+      if (method !== "PUT" || !response.ok) return response;
+      await files[removal](`${prefix}removed`);
+      throw new TypeError("the answer is lost");
+    };
+    await photos.put(`${prefix}kept`, photo("a"));
+    await store.sync();
+    await photos.put(`${prefix}removed`, photo("b"));
+    await assert.rejects(store.sync(), { details: { reason: "diverged" } });
+    assert.equal(await files.count({ prefix }), 1);
+    browser.intercept = (_, send) => send();
+    await assert.rejects(store.replace(store.status().blocked[0], null), /put or delete/);
+    await store.retry(store.status().blocked[0]);
+    await store.sync();
+    assert.equal(await files.count({ prefix }), 2);
+  });
+}
+
+test("later uploads do not make a node forget one whose answer was lost", LIMIT, async (t) => {
+  const { browser, store, photos } = await logIn(t, "held");
+  let isHeld = true, numSent = 0;
+  browser.intercept = async (_, send, { method, body }) => {
+    if (method !== "PUT" || body.length !== 20_000 || !isHeld) return send();
+    if (numSent++ === 0) await send().then(() => files.delete("held/first"));
+    throw new TypeError("the connection is cut");
   };
-  await photos.put("repeat/kept", photo("a"));
-  await store.sync();
-  await photos.put("repeat/erased", photo("b"));
+  await photos.put("held/first", photo("a"));
+  await until(() => numSent > 1);
+  for (const key of ["held/second", "held/third"]) await photos.put(key, photo("b", 100));
+  await until(() => store.status().pending.length === 1);
+  isHeld = false;
   await assert.rejects(store.sync(), { details: { reason: "diverged" } });
-  assert.equal(await files.count({ prefix: "repeat/" }), 1);
-  browser.intercept = (_, send) => send();
-  await assert.rejects(store.replace(store.status().blocked[0], null), /put or delete/);
-  await store.retry(store.status().blocked[0]);
-  await store.sync();
-  assert.equal(await files.count({ prefix: "repeat/" }), 2);
+  assert.equal(await files.count({ prefix: "held/" }), 2);
 });
 
 test("the error of a cut upload ends when the upload is refused, diverges or is replaced", LIMIT, async (t) => {

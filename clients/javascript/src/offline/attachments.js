@@ -24,9 +24,11 @@ import { idOf, keyBytes, toKey } from "./wire.js";
 /** @typedef {{table: string, key: Key}} Named */
 /**
  * Upload has a position among the writes of the queue. A delete has no size. `replaces` is the content hash that its
- * key had before it was sent, and `sentAt` the cluster's time then.
+ * key had before it was sent, and `sentAt` the cluster's time then. `first` identifies its earliest attempt without an
+ * answer.
  * @typedef {Named & {position: number, size?: number, type?: string, isSent?: boolean, reason?: string,
- *   message?: string, round?: number, replaces?: string, sentAt?: number}} Upload
+ *   message?: string, round?: number, replaces?: string, sentAt?: number,
+ *   first?: {device: string, number: number}}} Upload
  */
 /** @typedef {{size: number, hash?: string, isLastCopy?: boolean} & Partial<ReturnType<typeof originOf>>} Cached */
 /** @typedef {{database: Database, remote: Remote, signal: AbortSignal, status(): {connected: boolean}}} Device */

@@ -2,6 +2,9 @@
 //
 // A transfer cannot be resumed, so it outlasts the feed during which it began. That feed ends whenever its token
 // expires, which is every minute or two with Clerk.
+//
+// Each attempt has a number. By that a node refuses to store a file again that has been deleted since an attempt whose
+// answer was lost; engine/api_upload.go has the rules.
 
 import { abortable, onAbort } from "../wait.js";
 import { bytesOfAttachment, download, OCTETS, originOf, pathOf, removeUpload, uploadOf } from "./attachments.js";
@@ -13,6 +16,7 @@ import { idOf, keyBytes } from "./wire.js";
 /** @import { KvnodeError } from "../errors.js" */
 /** @import { Upload } from "./attachments.js" */
 /** @import { Connection } from "./connection.js" */
+/** @import { Step } from "./database.js" */
 /** @import { Leader } from "./leader.js" */
 
 const BLOCKED_PAUSE_MS = 60_000, MAX_MESSAGE = 512;
@@ -22,7 +26,7 @@ const STALL_AFTER = 12;
 const CLOCK_MARGIN_MS = 10_000;
 const DIVERGED = {
   reason: "diverged",
-  message: "an attempt got no answer, and the key has been erased or changed since: retry or discard the write",
+  message: "an attempt got no answer, and the file may have been deleted or changed since: retry or discard the write",
 };
 
 /** Uploader sends the uploads of a leading tab, over one connection after another. */
@@ -105,7 +109,6 @@ export class Uploader {
     const body = await leader.transact("read", (step) => bytesOfAttachment(step, idOf(upload)));
     const cached = body && { size: body.length, hash: await sha256Hex(body) };
     const request = size === undefined ? { method: "DELETE" } : { method: "PUT", body };
-    const headers = { "Content-Type": type || OCTETS };
     const note = (/** @type {object | undefined} */ origin) => Object.assign(cached ?? {}, origin, { type });
     const onHeaders = (/** @type {Headers} */ answered) => note(originOf(answered));
     let isAttempted = false;
@@ -117,15 +120,18 @@ export class Uploader {
         // A former holder may not read her record's files. The node lets her replace none, and accepts a repetition.
         const maySend = isHidden || await this.#maySend(upload, present, signal);
         if (!maySend) return void await this.#blockAsDiverged(upload);
-        const sentAt = upload.isSent ? upload.sentAt : leader.database.queue.clusterTime(now());
-        if (!await this.#update(upload, { isSent: true, replaces: present, sentAt })) return;
+        const identity = await leader.transact("write", (step) => beginAttempt(step, upload, present));
+        if (!identity) return;
         isAttempted = true;
+        const headers = { "Content-Type": type || OCTETS, ...size !== undefined && { "Idempotency-Key": identity } };
         const query = { key: keyBytes(key) };
         await leader.remote.call(pathOf(table), { ...request, headers, query, onHeaders }, signal);
       }
     } catch (error) {
       signal.throwIfAborted();
-      return this.#fail(upload, round, asKvnodeError(error), isAttempted);
+      const failure = asKvnodeError(error);
+      if (failure.code === "erased") return void await this.#blockAsDiverged(upload);
+      return this.#fail(upload, round, failure, isAttempted);
     }
     if (this.#failures.delete(position)) leader.notePush(undefined);
     if (size === undefined) this.#failures.clear(); // it may have freed the quota
@@ -133,8 +139,8 @@ export class Uploader {
   }
 
   /**
-   * Reports whether an upload would undo nothing that has followed an earlier attempt, as far as a node can tell. A
-   * plain delete leaves no trace in a content table, so a new file that was stored and deleted looks like a cut upload.
+   * Reports whether an upload would undo nothing that has followed an earlier attempt, as far as the key shows. A
+   * new file that was stored and deleted looks like a cut upload, and only the node that gets it again can tell.
    * @param {Upload} upload
    * @param {string | undefined} present
    * @param {AbortSignal} signal
@@ -206,18 +212,38 @@ export class Uploader {
   }
 
   /**
-   * Changes an upload, and reports whether it is still pending.
+   * Changes an upload, if it is still pending.
    * @param {Upload} upload
    * @param {Partial<Upload>} fields
    */
   #update(upload, fields) {
     return this.#leader.transact("write", (step) => {
       const stored = uploadOf(step, idOf(upload));
-      if (stored?.position !== upload.position) return false;
-      Object.assign(stored, fields);
-      return true;
+      if (stored?.position === upload.position) Object.assign(stored, fields);
     });
   }
+}
+
+/**
+ * Records that an upload is being sent, and returns the attempt's idempotency key, unless it is no longer pending.
+ * @param {Step} step
+ * @param {Upload} upload
+ * @param {string | undefined} replaces
+ */
+function beginAttempt(step, upload, replaces) {
+  const { queue, meta: { uploads = [] } } = step, stored = uploadOf(step, idOf(upload));
+  if (stored?.position !== upload.position) return undefined;
+  const { device, number } = queue.identify(now());
+  const first = upload.isSent && upload.first || { device, number };
+  const sentAt = upload.isSent ? upload.sentAt : queue.clusterTime(now());
+  Object.assign(stored, { isSent: true, replaces, sentAt, first });
+  const unanswered = uploads.filter((other) => {
+    const mayBeRepeated = other.isSent && other.reason !== DIVERGED.reason;
+    return mayBeRepeated && other.table === upload.table && other.first?.device === first.device;
+  });
+  const mark = Math.min(first.number, ...unanswered.map((other) => other.first?.number ?? Infinity));
+  const earliest = Math.max(Math.floor((sentAt ?? 0) - CLOCK_MARGIN_MS), 0);
+  return ["upload", first.device, mark, first.number, number, earliest].join(":");
 }
 
 /**
