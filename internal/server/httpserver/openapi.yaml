@@ -2601,7 +2601,7 @@ components:
     invitation: {name: invitation, in: path, required: true, schema: {type: string}}
     endUser: {name: user, in: path, required: true, schema: {type: string}, description: "`ISSUER:SUBJECT`, percent-encoded, or `me`"}
     issuer: {name: issuer, in: query, schema: {type: string}, description: "For an administrator, if several issuers have spaces"}
-    idempotencyKey: {name: Idempotency-Key, in: header, schema: {type: string}, description: "Identifies one write. A strong table applies it only once within an hour. A three-way table applies a put or delete with the same key, value and context only once within ten minutes, and may answer 409 stale_context. Other tables ignore it. A write to several key groups of a sharded table refuses it."}
+    idempotencyKey: {name: Idempotency-Key, in: header, schema: {type: string}, description: "Identifies one write. A strong table applies it only once within an hour. A three-way table applies a put or delete with the same key, value and context only once within ten minutes, and may answer 409 stale_context. A content table uses it only for a browser's upload, whose key begins with `upload:`. Other tables ignore it. A write to several key groups of a sharded table refuses it."}
     allowUnresolved: {name: allow_unresolved, in: query, schema: {type: boolean}, description: "Let a write with `If-Match: *` replace siblings that json-merge, or the handler of a three-way table, has not resolved"}
     retry:
       name: Kvnode-Retry
