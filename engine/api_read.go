@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"slices"
 	"strings"
 
 	"github.com/kvnode/kvnode/clock"
@@ -255,11 +256,8 @@ func (e *Engine) countAll(ctx context.Context, t *table) (n int, _ error) {
 		var conflicts []string
 		p.view(func(r *replica.Replica) {
 			n += r.Len() - r.NumEnded(now)
-			for key := range r.Conflicts() {
-				if rule.Unexpired(r.Get(key), now) != nil {
-					conflicts = append(conflicts, key)
-				}
-			}
+			hasExpired := func(key string) bool { return rule.Unexpired(r.Get(key), now) == nil }
+			conflicts = slices.DeleteFunc(slices.Collect(r.Conflicts()), hasExpired)
 		})
 		for _, key := range conflicts {
 			if err := ctx.Err(); err != nil {

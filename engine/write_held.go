@@ -10,6 +10,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/base/caller"
+	"github.com/kvnode/kvnode/internal/base/reword"
 	"github.com/kvnode/kvnode/internal/model/writecheck"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -60,7 +61,13 @@ func (r *writeRequest) checkHeld(key string, shown *kv.Entry, changes []writeche
 		return holder.CheckHeldEdit(key, nil, nil, false)
 	}
 	for _, change := range changes {
-		if err := holder.CheckHeldEdit(key, change.Before, change.After, change.Expires != 0); err != nil {
+		err := holder.CheckHeldEdit(key, change.Before, change.After, change.Expires != 0)
+		if err != nil && !isDecided(*shown) {
+			// One sibling names Carl and the other does not, so no value has the holders of both. A device tries again later.
+			return reword.As(fmt.Sprintf("conflict: the record %.128q is unresolved, and this write does not keep the holders of "+
+				"each sibling: someone who may change them must resolve it first", key), kv.ErrConflict)
+		}
+		if err != nil {
 			return err
 		}
 	}

@@ -28,6 +28,8 @@ type Identity struct {
 type HeldPrefix struct {
 	Table  string `json:"table"`
 	Prefix string `json:"prefix"`
+	// IsWith says that the records are in another table, and that this one only has keys within them.
+	IsWith bool `json:"with,omitempty"`
 	// NumRecords counts those that her devices copy. It is nil at a read replica, and until a node has read the table.
 	NumRecords *int `json:"records,omitempty"`
 	// HasExcess says that she holds more than the 1,000 that they copy.

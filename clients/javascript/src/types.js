@@ -33,8 +33,8 @@
  * @property {boolean} endUser The token comes from an identity provider.
  * @property {Date} [expires]
  * @property {Grant[]} grants
- * @property {{table: string, prefix: string, records?: number, excess?: boolean}[]} held The prefixes under which an
- *   end user can hold records. With `excess`, she holds more than the 1,000 that a device copies.
+ * @property {{table: string, prefix: string, with?: boolean, records?: number, excess?: boolean}[]} held The prefixes
+ *   under which an end user can hold records. With `excess`, she holds more than the 1,000 that a device copies.
  */
 
 /** @typedef {{role: string, table: string, prefix?: string}} Grant A role on a table, or on all that a pattern matches. */

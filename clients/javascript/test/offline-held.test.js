@@ -38,7 +38,8 @@ test("a former holder's edits and photos arrive once, and the record leaves her 
   await office.put(key, { holders: { [anna.user]: true }, parts: 10 });
   await anna.awaitKeys(key);
   const { held } = await node.client({ token: anna.browser.options.token }).whoami();
-  assert.deepEqual(held, ["orders", "photos"].map((table) => ({ table, prefix: "co/acme/", records: 1 })));
+  const ofOrders = { table: "orders", prefix: "co/acme/", records: 1 };
+  assert.deepEqual(held, [ofOrders, { ...ofOrders, table: "photos", with: true }]);
 
   anna.browser.goOffline();
   for (const n of [1, 2]) await anna.orders.modify(key, addParts(n));

@@ -15,7 +15,7 @@ import (
 func TestAPauseIsNotWork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		watch := cputime.Start()
-		time.Sleep(time.Hour)
+		synctest.Sleep(time.Hour)
 		require.Less(t, watch.Elapsed(), time.Minute)
 	})
 }

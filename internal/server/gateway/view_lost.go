@@ -52,7 +52,7 @@ func (v View) checkLost(ctx context.Context, authorize func(access.Right) error,
 	case errors.Is(err, access.ErrForbidden) && v.isOfFormerMembers(e, epoch):
 		return v.checkVanished(ctx, store, *e, proof)
 	case errors.Is(err, access.ErrForbidden) && v.isOfReplacedRecord(store, e):
-		return checkUnreadable(ctx, store, e)
+		return v.checkUnreadable(ctx, store, *e)
 	case errors.Is(err, kv.ErrNotReady) && epoch != "": // the entries outside spaces must not wait for the members
 		return lost.Answer{Verdict: lost.Undecided}, nil
 	case errors.Is(err, kv.ErrNoTable), errors.Is(err, access.ErrForbidden):
@@ -76,12 +76,15 @@ func (v View) isOfReplacedRecord(store Node, e *lost.Entry) bool {
 	return isInRecord && !e.IsFile() && !e.IsDelivered && !store.HasTableID(e.Table, e.TableID)
 }
 
-// checkUnreadable answers for an entry whose key the user may not read, without telling anything of its value.
-func checkUnreadable(ctx context.Context, store Node, e *lost.Entry) (lost.Answer, error) {
-	answer, err := store.CheckLost(ctx, e)
-	if answer.Verdict == lost.Present {
-		answer.Verdict = lost.Lost
+// checkUnreadable answers for such an entry. That the user has held it is only the device's word, so the answer must not
+// depend on the key's value. It is that for a key which never existed, unless the record was erased.
+func (v View) checkUnreadable(ctx context.Context, store Node, e lost.Entry) (lost.Answer, error) {
+	if own, err := store.CheckLost(ctx, &e); own.Verdict == lost.Gone || err != nil {
+		return lost.Answer{Verdict: lost.Gone}, err
 	}
+	holding, _ := v.user.HoldingOf(e.Table, string(e.Key))
+	e.Key = []byte(holding.Prefix + noRecord)
+	answer, err := store.CheckLost(ctx, &e)
 	return lost.Answer{Verdict: answer.Verdict}, err
 }
 

@@ -2163,6 +2163,7 @@ paths:
                       properties:
                         table: {type: string}
                         prefix: {type: string}
+                        with: {type: boolean, description: "The records are in another table, and this is one of `held_with`"}
                         records: {type: integer, description: "How many of them her devices copy; absent at a read replica, and until a node has read the table"}
                         excess: {type: boolean, description: "She holds more than the 1,000 that they copy"}
                   spaces:

@@ -49,7 +49,7 @@ func IdentityOf(user access.Session) rest.Identity {
 	}
 	for _, table := range user.HeldTables() {
 		for _, held := range user.HeldPrefixes(table) {
-			shown := rest.HeldPrefix{Table: table, Prefix: held.Prefix}
+			shown := rest.HeldPrefix{Table: table, Prefix: held.Prefix, IsWith: held.Records.Name() != table}
 			if held.Records.Ready() == nil {
 				records, isTruncated := held.Records.List(user.Name(), holders.Holder, held.Prefix)
 				shown.NumRecords = new(len(records))

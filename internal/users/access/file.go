@@ -85,41 +85,48 @@ func (f *File) Encode() ([]byte, error) {
 // Fingerprint returns a hash that is equal for files that differ only in layout, comments and
 // order. It does not help to guess a password, because the salts are part of its input.
 func (f *File) Fingerprint() string {
-	set := func(list []string) []string { return slices.Compact(slices.Sorted(slices.Values(list))) }
 	lines := make([]string, len(f.Users))
 	for i, u := range f.Users {
-		lines[i] = fmt.Sprintf("%q %q %q %t %q %q %q %t %d", u.Name, u.Password, set(u.Tokens), u.Certificate,
-			set(u.Read), set(u.Write), set(u.Admin), u.Metrics, f.RateOf(u))
+		lines[i] = fmt.Sprintf("%q %q %q %t %q %q %q %t %d", u.Name, u.Password, sortedSet(u.Tokens), u.Certificate,
+			sortedSet(u.Read), sortedSet(u.Write), sortedSet(u.Admin), u.Metrics, f.RateOf(u))
 	}
 	for _, i := range f.Issuers {
-		l := i.Limits.withDefaults()
-		lines = append(lines, fmt.Sprintf("issuer %q %q %q %q %q %q %q {%d %d %d %d %s %s %s %s}", i.Name, i.Issuer, strings.Join(set(i.Audiences), "\n"), i.Keys, i.Secret,
-			set(i.Read), set(i.Write), l.RequestsPerSecond, l.Streams, l.NewDevicesPerDay, l.CPUPercent,
-			l.ValueBytes, l.StoredBytes, l.ContentValueBytes, l.ContentStoredBytes))
-		if i.Spaces != "" {
-			lines = append(lines, fmt.Sprintf("spaces %q %q %q %q %v %d %d", i.Name, i.Spaces, set(i.Shared), set(i.Authored),
-				i.spacesConfig().Limits, l.SpaceBytes, l.ContentSpaceBytes))
-		}
-		if p := i.policy; p.NewAccounts.HasFixedShare() || p.NewAccounts.Age > 0 || len(p.Tables)+len(p.Blocked) > 0 {
-			age := p.NewAccounts.Age
-			if p.NewAccounts.HasFixedShare() { // other files must have the same fingerprint as in 0.4.0
-				age = p.NewAccounts.Period()
-			}
-			lines = append(lines, fmt.Sprintf("signup %q %d %d %v %q", i.Name, p.NewAccounts.Percent, age, p.Tables, set(p.Blocked)))
-		}
-		if len(i.Held) > 0 {
-			lines = append(lines, fmt.Sprintf("held %q %q %q %d %d", i.Name, set(i.Held), set(i.HeldWith), l.HeldBytes, l.ContentHeldBytes))
-		}
-		if len(i.Require) > 0 {
-			lines = append(lines, fmt.Sprintf("require %q %q", i.Name, set(i.Require)))
-		}
-		if i.AudienceClaim != "" || i.RefuseBoundTokens { // other files must have the same fingerprint as in 0.2.0
-			lines = append(lines, fmt.Sprintf("tokens %q %q %t", i.Name, i.AudienceClaim, i.RefuseBoundTokens))
-		}
+		lines = append(lines, i.fingerprintLines()...)
 	}
-	sum := sha256.Sum256([]byte(strings.Join(set(lines), "\n")))
+	sum := sha256.Sum256([]byte(strings.Join(sortedSet(lines), "\n")))
 	return hex.EncodeToString(sum[:8])
 }
+
+// fingerprintLines returns the issuer's part of File.Fingerprint.
+func (i *Issuer) fingerprintLines() (lines []string) {
+	l := i.Limits.withDefaults()
+	lines = append(lines, fmt.Sprintf("issuer %q %q %q %q %q %q %q {%d %d %d %d %s %s %s %s}", i.Name, i.Issuer, strings.Join(sortedSet(i.Audiences), "\n"), i.Keys, i.Secret,
+		sortedSet(i.Read), sortedSet(i.Write), l.RequestsPerSecond, l.Streams, l.NewDevicesPerDay, l.CPUPercent,
+		l.ValueBytes, l.StoredBytes, l.ContentValueBytes, l.ContentStoredBytes))
+	if i.Spaces != "" {
+		lines = append(lines, fmt.Sprintf("spaces %q %q %q %q %v %d %d", i.Name, i.Spaces, sortedSet(i.Shared), sortedSet(i.Authored),
+			i.spacesConfig().Limits, l.SpaceBytes, l.ContentSpaceBytes))
+	}
+	if p := i.policy; p.NewAccounts.HasFixedShare() || p.NewAccounts.Age > 0 || len(p.Tables)+len(p.Blocked) > 0 {
+		age := p.NewAccounts.Age
+		if p.NewAccounts.HasFixedShare() { // other files must have the same fingerprint as in 0.4.0
+			age = p.NewAccounts.Period()
+		}
+		lines = append(lines, fmt.Sprintf("signup %q %d %d %v %q", i.Name, p.NewAccounts.Percent, age, p.Tables, sortedSet(p.Blocked)))
+	}
+	if len(i.Held) > 0 {
+		lines = append(lines, fmt.Sprintf("held %q %q %q %d %d", i.Name, sortedSet(i.Held), sortedSet(i.HeldWith), l.HeldBytes, l.ContentHeldBytes))
+	}
+	if len(i.Require) > 0 {
+		lines = append(lines, fmt.Sprintf("require %q %q", i.Name, sortedSet(i.Require)))
+	}
+	if i.AudienceClaim != "" || i.RefuseBoundTokens { // other files must have the same fingerprint as in 0.2.0
+		lines = append(lines, fmt.Sprintf("tokens %q %q %t", i.Name, i.AudienceClaim, i.RefuseBoundTokens))
+	}
+	return lines
+}
+
+func sortedSet(list []string) []string { return slices.Compact(slices.Sorted(slices.Values(list))) }
 
 // RateOf returns how many requests per second the user may send to each node. Zero means no limit.
 func (f *File) RateOf(u *User) uint32 { return cmp.Or(u.RequestsPerSecond, f.RequestsPerSecond) }

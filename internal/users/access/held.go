@@ -60,7 +60,7 @@ func (s Session) HeldTables() (tables []string) {
 	for _, held := range a.held {
 		tables = append(tables, held.Records.Name())
 	}
-	return slices.Compact(slices.Sorted(slices.Values(append(tables, a.provider.HeldWith...))))
+	return sortedSet(append(tables, a.provider.HeldWith...))
 }
 
 // HoldingOf returns the record through which a user may write a key, if at all. ok is false if the token itself grants

@@ -13,8 +13,9 @@ const orders = client.table("orders"), invoices = client.table("invoices");
 
 /** @type {(key: import("kvnode").Data, wasCompleted: boolean) => Promise<void>} */
 async function settle(key, wasCompleted) {
+  if (!/^co\/[^/]+\/[^/]+\/$/.test(String(key))) return; // a holder can write any key within her order
   const entry = await orders.get(key);
-  if (!entry.exists || !entry.doc?.holders) return; // it was deleted, or is a key within an order
+  if (!entry.exists) return;
   const order = read(entry.doc), isDone = order.status === "done";
   if (wasCompleted || isDone) await invoice(key, order);
   if (isDone && Object.values(order.holders).includes(true)) await orders.save(entry, release(order));

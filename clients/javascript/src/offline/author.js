@@ -21,7 +21,7 @@ import { toKey } from "./wire.js";
  * @property {boolean} isEndUser
  * @property {string} [claims] They are unknown if a proxy or `fetch` adds an end user's token.
  * @property {Keys[]} writable Those of the ordinary grants, whose tables are patterns.
- * @property {Keys[]} held The prefixes whose records she may hold.
+ * @property {(Keys & {isWith?: boolean})[]} held The prefixes whose records she may hold, and those of --held-with.
  */
 
 const RECORD = "user";
@@ -34,7 +34,8 @@ const RECORD = "user";
 export function authorOf({ name = "", end_user: isEndUser = false, grants, held }, token) {
   const claims = isEndUser ? token && claimsOf(token) : "";
   const writable = (grants ?? []).filter(({ role }) => role !== "read").map(keysOf);
-  return { name, isEndUser, claims, writable, held: (held ?? []).map(keysOf) };
+  const heldKeys = (held ?? []).map((one) => ({ ...keysOf(one), isWith: one.with }));
+  return { name, isEndUser, claims, writable, held: heldKeys };
 }
 
 /** @param {{table: string, prefix?: string}} grant */
@@ -65,7 +66,7 @@ export async function isHeldRecord(step, table, key) {
   /** @type {Author | undefined} */
   const author = await step.records.get(RECORD);
   if (!author || mayWrite(author, table, key)) return false;
-  return author.held.some((held) => held.table === table && recordOf(held.prefix, key) === key);
+  return author.held.some((held) => held.table === table && !held.isWith && recordOf(held.prefix, key) === key);
 }
 
 /** @type {(author: Author, table: string, key: Key) => boolean} */

@@ -7,7 +7,8 @@ import { toKey } from "./wire.js";
 
 /** @typedef {{role: string, table: string, prefix?: string}} Grant Its table is a pattern. */
 /**
- * @typedef {{name?: string, end_user?: boolean, grants?: Grant[], held?: {table: string, prefix: string}[],
+ * @typedef {{name?: string, end_user?: boolean, grants?: Grant[],
+ *   held?: {table: string, prefix: string, with?: boolean}[],
  *   spaces?: {shared?: string[], authored?: string[]}[]}} Identity
  */
 /** @typedef {{table: string, role?: "read" | "write", key?: Key}} Right Without a key, it is for any key. */

@@ -3,6 +3,7 @@ package systemtest_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -27,7 +28,12 @@ type editConsumer struct {
 
 func (c *editConsumer) page(s kv.EditFeed, q kv.EditFeedQuery) kv.EditFeedPage {
 	q.After = c.cursor
-	page := must(s.Edits(testContext(c.t), "stock", q))
+	ctx := testContext(c.t)
+	page, err := s.Edits(ctx, "stock", q)
+	for errors.Is(err, kv.ErrNotReady) && ctx.Err() == nil { // on a busy machine, a replica may be slow to sync
+		page, err = s.Edits(ctx, "stock", q)
+	}
+	must(page, err)
 	c.cursor = page.Next
 	if page.Gap {
 		c.numGaps++

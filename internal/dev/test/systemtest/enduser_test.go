@@ -155,17 +155,17 @@ func TestAnIndexLookupStaysWithinOnePrefix(t *testing.T) {
 	for _, server := range []httpServer{s.node, s.replica(t, "", "stock")} {
 		for _, user := range []tokenUser{s.shop, endUser(t, app, "shop1")} {
 			client, login := user.at(t, server, ""), "Authorization: Bearer "+user.token
-			q, keys := kv.Query{Prefix: "shop1/", Index: kv.IndexQuery{Field: "name", From: kv.Null{}}, Limit: 1}, ""
+			q, keys := kv.Query{Prefix: "shop1/", Index: kv.IndexQuery{Field: "name", From: kv.Null{}}, Limit: 1}, []string{}
 			for isFirst := true; isFirst || q.After != ""; isFirst = false {
 				page := must(client.ScanPage(ctx, "stock", q))
 				for _, e := range page.Entries {
-					keys += e.Key + " "
+					keys = append(keys, e.Key)
 				}
 				cursor, _ := base64.RawURLEncoding.DecodeString(page.Next)
 				require.NotContains(t, page.Next+string(cursor), "secret")
 				q.After = page.Next
 			}
-			require.Equal(t, "shop1/b shop1/a shop1/c ", keys)
+			require.Equal(t, []string{"shop1/b", "shop1/a", "shop1/c"}, keys)
 			require.JSONEq(t, `{"count":2}`, sendRaw(t, server, "GET /v1/tables/stock/count?prefix=shop1/&index=name&equal=tea", login).body)
 			for _, query := range []string{"", "&prefix=shop", "&prefix=shop0/", "&key=shop1*"} {
 				for _, route := range []string{"scan", "entries", "count", "tree"} {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -149,7 +150,7 @@ func TestAHolderUsesHerRecordAsAPrefix(t *testing.T) {
 		ben := c.technician(t, "ben").at(t, server, "")
 		read := must(ben.Get(ctx, "orders", order17))
 		// A client's library may write the holders in another order, and with other escapes.
-		reordered := `{"parts":` + fmt.Sprint(i+2) + `, "holders":{"app:anna":"2999-01-01T00:00:00Z", "app:\u0062en":true}}`
+		reordered := `{"parts":` + strconv.Itoa(i+2) + `, "holders":{"app:anna":"2999-01-01T00:00:00Z", "app:\u0062en":true}}`
 		must(ben.Save(ctx, "orders", read, []byte(reordered)))
 		must(ben.Put(ctx, "orders", oneKey(order17+"note", "1")))
 		require.Equal(t, 2, must(ben.Count(ctx, "orders", kv.Query{Prefix: order17})))
@@ -242,6 +243,24 @@ func TestAHoldersPlainPutKeepsTheExpiryOfHerRecord(t *testing.T) {
 		}
 		closeNode(t, c.node)
 	}
+}
+
+func TestAHoldersEditWaitsWhileTheSiblingsOfHerRecordDifferInTheirHolders(t *testing.T) {
+	t.Parallel()
+	ctx, o := testContext(t), documentsWithSums()
+	o.HandlerConfig = new(`{"/status":"manual"}`)
+	c := openCompany(t, o)
+	c.assign(t, orderWith(`{"app:ben":true}`, `"status":"open"`))
+	first := must(c.node.Get(ctx, "orders", order17))
+	for _, value := range []string{orderWith(`{"app:ben":true}`, `"status":"done"`), orderWith(withBen, `"status":"void"`)} {
+		must(c.node.Put(ctx, "orders", oneKey(order17, value), kv.WithContext(first.Context)))
+	}
+	ben := c.technician(t, "ben").at(t, c.node, "")
+	read := must(ben.Get(ctx, "orders", order17))
+	require.Equal(t, kv.Failed, read.State)
+	edited := strings.Replace(string(read.Value), `"status"`, `"parts":1,"status"`, 1)
+	require.ErrorContains(t, errOf(ben.Save(ctx, "orders", read, []byte(edited))), "must resolve it first")
+	require.Equal(t, push.Later, pushEdit(t, ben, c.idOfOrders(t), read, withValue(edited)).Outcome)
 }
 
 func TestAHolderCannotWriteWhereTheLastWriteWins(t *testing.T) {
