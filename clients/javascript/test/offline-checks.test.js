@@ -131,6 +131,7 @@ test("a refusal queues nothing, also after a reload without a network", LIMIT, a
   const refusal = { code: "invalid_value", message: 'invalid value for key "k": only staff can change the payment' };
   await assert.rejects(table.save(seen, paid), refusal);
   await assert.rejects(table.put("k", paid), refusal);
+  await assert.rejects(table.putMany([["other", { paid: false }], ["k", paid]]), refusal);
   await assert.rejects(table.modify("k", () => paid), refusal);
   await assert.rejects(table.apply("k", { paid: false }, paid), refusal);
   await assert.rejects(table.delete("k"), refusal);

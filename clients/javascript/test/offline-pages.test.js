@@ -62,6 +62,19 @@ for (const leads of [true, false]) {
   });
 }
 
+test("a putMany that waits for a new prefix is not overtaken in its other keys", LIMIT, async (t) => {
+  let token = anna;
+  const [store, table] = await openTab(t, new Browser([node]), { token: () => token });
+  const pairs = ["team/1/first", "team/2/batch", "team/1/last"].map((key) => [key, ["batch"]]);
+  await assert.rejects(table.putMany(pairs), { code: "forbidden" });
+  assert.equal((await table.get("team/1/first")).exists, false);
+  token = annaInBoth;
+  await Promise.all([table.putMany(pairs), table.put("team/1/first", ["put"]), table.put("team/1/last", ["put"])]);
+  await store.sync();
+  const values = await Promise.all(pairs.map(async ([key]) => (await remote.get(key)).json()));
+  assert.deepEqual(values, [["put"], ["batch"], ["put"]]);
+});
+
 test("a version that adds a table shows the others offline", LIMIT, async (t) => {
   const browser = new Browser([node]), [old] = await openTab(t, browser);
   await old.sync();

@@ -109,6 +109,9 @@ carts.subscribe({ prefix: "a" }, (entries) => entries.map((entry) => entry.json<
 store.subscribe(({ blocked }: Status) => blocked.map((write) => store.replace(write, savedHere.json())));
 const typed = store.table<Cart>("carts");
 const read = await typed.get("anna");
+await typed.putMany(new Map([["anna", read.doc!]]), { ttl: "1h" });
+// @ts-expect-error a document of another type
+await typed.putMany([["anna", { ...read.doc!, pears: "1" }]]);
 if (read.doc) await typed.save(read, { ...read.doc, pears: read.doc.pears + 1 });
 await typed.modify("anna", ({ doc }) => doc ? { ...doc, pears: 0 } : null);
 (await typed.edit("anna")).change((draft) => draft.pears++);

@@ -8,11 +8,12 @@ import { UncopiedError } from "./prefixes.js";
 /** @import { Right } from "./identity.js" */
 /** @import { DeviceStore } from "./store.js" */
 /** @import { Mode } from "./types.js" */
+/** @import { Key } from "./wire.js" */
 
 /** NewRights keeps the calls for one key in order while the first of them waits. */
 export class NewRights {
   #store;
-  /** @type {Set<{right: Right, done: Promise<unknown>}>} */
+  /** @type {Set<{table: string, keys?: Set<Key>, done: Promise<unknown>}>} */
   #waiting = new Set();
 
   /** @param {DeviceStore} store */
@@ -25,19 +26,21 @@ export class NewRights {
    * @param {string} table
    * @param {Mode} mode
    * @param {(step: Step) => Promise<T>} work
-   * @param {{signal?: AbortSignal, peekedID?: string}} options With the ID of its key, a read is a `peek`.
+   * @param {{signal?: AbortSignal, peekedID?: string, keys?: Key[]}} options With the ID of its key, a read is a
+   *   `peek`. A batch names its keys, since it stops at the first that is forbidden.
    * @returns {Promise<T>}
    */
-  async transact(table, mode, work, { signal, peekedID }) {
+  async transact(table, mode, work, { signal, peekedID, keys }) {
     const { database } = this.#store;
     /** @type {Right[]} */
     let rights = [];
     let uncopied;
+    const earlier = () => this.#earlier(table, keys ?? rights.map(({ key }) => key));
     const inOrder = async (/** @type {Step} */ step) => {
       rights = step.rights;
       const result = await work(step);
       // The right has just arrived, and this put must not overtake an earlier one that is about to be repeated.
-      if (this.#earlier(table, rights).length > 0) throw nodeError({ code: "forbidden" });
+      if (earlier().length > 0) throw nodeError({ code: "forbidden" });
       return result;
     };
     try {
@@ -48,8 +51,9 @@ export class NewRights {
     }
     const right = rights.at(-1) ?? { table };
     const arrival = uncopied ? this.#store.awaitKeys(table, uncopied, signal) : this.#store.awaitRight(right, signal);
-    const turn = Promise.all([arrival, Promise.allSettled(this.#earlier(table, rights))]);
-    const call = { right, done: turn.then(() => database.transact(mode, work)) };
+    const turn = Promise.all([arrival, Promise.allSettled(earlier())]);
+    const ownKeys = right.key ? new Set(keys ?? [right.key]) : undefined;
+    const call = { table, keys: ownKeys, done: turn.then(() => database.transact(mode, work)) };
     if (mode !== "read") this.#waiting.add(call);
     return call.done.finally(() => this.#waiting.delete(call));
   }
@@ -57,10 +61,10 @@ export class NewRights {
   /**
    * Returns the waiting writes that may be for one of the keys. A call for a table without a copy names none.
    * @param {string} table
-   * @param {Right[]} rights
+   * @param {(Key | undefined)[]} keys
    */
-  #earlier(table, rights) {
-    const overlaps = (/** @type {Right} */ { key }) => !key || rights.some((right) => right.key === key);
-    return [...this.#waiting].filter(({ right }) => right.table === table && overlaps(right)).map(({ done }) => done);
+  #earlier(table, keys) {
+    const overlaps = (/** @type {Set<Key> | undefined} */ own) => !own || keys.some((key) => key && own.has(key));
+    return [...this.#waiting].filter((call) => call.table === table && overlaps(call.keys)).map(({ done }) => done);
   }
 }

@@ -1,5 +1,6 @@
 // Reads and writes of one table. Each is one transaction, and none waits for the network once there is a copy.
 
+import { MAX_BATCH } from "../batches.js";
 import { editedBytes } from "../digits.js";
 import { toText, withoutByteOrderMark } from "../encoding.js";
 import { Entry, isUnresolved, unresolvedError } from "../entry.js";
@@ -42,6 +43,8 @@ import { idOf, isEqual, keyBytes, toKey } from "./wire.js";
 
 const MAX_KEY_BYTES = 1 << 10, MAX_TTL_MS = 100 * 365 * 86_400_000;
 const MAX_VIEWS = 256;
+/** putMany asks the storage for this many rows at once. */
+const ROWS_AT_ONCE = 64;
 const SIZE_REASONS = ["value_too_large", "too_large", "quota_exceeded"];
 const REPEATED_SAVE = "kvnode: save() was called again with the same entry before the first call had returned. " +
   "Each value is a new edit, so a change that is in both counts twice. Use table.edit(key), or await each save and " +
@@ -259,6 +262,21 @@ export class DeviceTable extends TableHistory {
   }
 
   /**
+   * @param {Iterable<[Data, Value]>} pairs
+   * @param {WriteOptions} [options]
+   */
+  async putMany(pairs, { ttl, check } = {}) {
+    const puts = putsOf(pairs), expiry = expiryOf(ttl) ?? {};
+    await this.#transact("sync", async (step) => {
+      for (let at = 0; at < puts.length; at += ROWS_AT_ONCE) {
+        const some = puts.slice(at, at + ROWS_AT_ONCE);
+        await Promise.all(some.map(({ key }) => step.row(this.name, key))); // the writes find them in the cache
+        for (const { key, value } of some) await this.#write(step, key, value, { expiry, check });
+      }
+    }, { keys: puts.map(({ key }) => key) });
+  }
+
+  /**
    * @param {Data} key
    * @param {Value | null} base
    * @param {Value | null} value
@@ -383,7 +401,7 @@ export class DeviceTable extends TableHistory {
    * @template T
    * @param {Mode} mode
    * @param {(step: Step) => Promise<T>} work
-   * @param {{signal?: AbortSignal, peekedID?: string}} [options]
+   * @param {{signal?: AbortSignal, peekedID?: string, keys?: Key[]}} [options]
    */
   async #transact(mode, work, options = {}) {
     await this.#store.awaitTable(this.name, mode !== "read", options.signal);
@@ -434,6 +452,19 @@ export class DeviceTable extends TableHistory {
   static {
     makeOpaque(this);
   }
+}
+
+/** @param {Iterable<[Data, Value]>} pairs */
+function putsOf(pairs) {
+  const puts = [];
+  for (const pair of pairs) {
+    if (!Array.isArray(pair) || pair.length !== 2) throw new TypeError("expected pairs of key and value");
+    if (puts.length === MAX_BATCH) {
+      throw new KvnodeError("request_too_large", `putMany takes at most ${MAX_BATCH} pairs: split the list`);
+    }
+    puts.push({ key: toKey(pair[0]), value: bytesOf(pair[1]) });
+  }
+  return puts;
 }
 
 /**

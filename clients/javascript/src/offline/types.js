@@ -204,6 +204,8 @@
  * @property {<T extends Writable<D> | null>(key: Data, change: (entry: Entry<D>) => T | Promise<T>,
  *   options?: WriteOptions) => Promise<T>} modify
  * @property {(key: Data, value: Writable<D>, options?: WriteOptions) => Promise<void>} put
+ * @property {(pairs: Iterable<[Data, Writable<D>]>, options?: WriteOptions) => Promise<void>} putMany Puts up to
+ *   10,000 pairs of key and value, and saves all of them here or none. A node then accepts or refuses each by itself.
  * @property {(key: Data, base: Writable<D> | null, value: Writable<D> | null, options?: WriteOptions) =>
  *   Promise<Entry<D>>} apply Merges the change from `base` to `value` into the key, like a save that names no version.
  *   Null means absent. Each call counts.
