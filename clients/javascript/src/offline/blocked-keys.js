@@ -24,7 +24,7 @@ export function mergeChangedKeys(step, handlers) {
  */
 export async function mergeBlockedKeys(step, handlers, ids) {
   const { queue, meta } = step;
-  const writes = ids ? [...ids].flatMap((id) => queue.firstUndelivered(id) ?? []) : queue.undelivered();
+  const writes = ids ? [...ids].flatMap((id) => queue.firstUndelivered(id) ?? []) : queue.refused();
   for (const { table, key } of writes.filter(({ state }) => state === "blocked")) {
     const description = meta.tables.get(table)?.copy, handler = handlerOf(handlers, description);
     if (!handler) continue;

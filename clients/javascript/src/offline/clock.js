@@ -36,6 +36,11 @@ export function advance(clock, wall, position) {
   return { ...clock, at: clusterTime(clock, wall), wall, lostAfter: wall < clock.wall ? position : clock.lostAfter };
 }
 
+/** @param {number} error */
+export function needsCorrection(error) {
+  return Math.abs(error) >= MIN_CORRECTION_MS;
+}
+
 /**
  * Returns the part of the clock's error that it already had when a write was made.
  * @param {Clock} clock
@@ -43,7 +48,7 @@ export function advance(clock, wall, position) {
  * @param {{position: number, editTime: number}} write
  */
 export function errorOf(clock, error, { position, editTime }) {
-  if (Math.abs(error) < MIN_CORRECTION_MS || position <= clock.reportedAfter) return 0;
+  if (!needsCorrection(error) || position <= clock.reportedAfter) return 0;
   if (error > 0) return position > (clock.lostAfter ?? Infinity) ? error : 0;
   // The wall clock has jumped ahead. If the write would become older than the last report, it was made before that jump.
   return editTime + error >= clock.reportedAt - MIN_CORRECTION_MS ? error : 0;

@@ -295,9 +295,8 @@ export class Database {
       const step = seen.step = new Step(records, meta, this.queue, this.#rowCache), result = await work(step);
       const isLogged = mode === "write" || mode === "sync";
       if (isLogged && meta.issuer) await this.beforeStore(step);
-      const undelivered = step.addsData ? step.queue.undelivered() : [];
-      seen.needsReserve = undelivered.length > 0 || step.addsData && Boolean(meta.uploads?.length);
-      if (seen.needsReserve) await keepReserve(records, undelivered);
+      seen.needsReserve = step.addsData && (step.queue.numUndelivered > 0 || Boolean(meta.uploads?.length));
+      if (seen.needsReserve) await keepReserve(records, step.queue.largestSize());
       if (isLogged && meta.issuer) store(records, step);
       return result;
     };

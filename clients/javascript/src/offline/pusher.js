@@ -232,7 +232,7 @@ export class Pusher {
     return leader.transact("write", async (step) => {
       await storeAnswers(connection, step, push, answers);
       // The status must be right by the end of this transaction, with which sync() may return.
-      const { message } = step.queue.undelivered().find((write) => write.state === "sent" && write.message) ?? {};
+      const { message } = step.queue.pushes.firstPostponed() ?? {};
       leader.notePush(message ? new KvnodeError("postponed", message) : hiddenRefusal(step, push, answers));
     });
   }

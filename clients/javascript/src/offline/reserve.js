@@ -4,7 +4,6 @@
 // none of them could ever be delivered. So whatever adds data also keeps a record of random bytes, which any other
 // transaction may delete when the storage is full.
 
-/** @import { Write } from "./queue/types.js" */
 /** @import { Records } from "./types.js" */
 
 /** This is enough for a whole push of small writes. */
@@ -14,11 +13,10 @@ const BLOCK_BYTES = 64 << 10;
 
 /**
  * @param {Records} records
- * @param {Write[]} undelivered
+ * @param {number} largestSize That of the values of the largest undelivered write.
  */
-export async function keepReserve(records, undelivered) {
-  const sizeOf = (/** @type {Write} */ { value, base, merged }) => (value?.length ?? 0) + (base?.length ?? 0) + (merged?.length ?? 0);
-  const needed = MIN_BYTES + 2 * undelivered.reduce((most, write) => Math.max(most, sizeOf(write)), 0);
+export async function keepReserve(records, largestSize) {
+  const needed = MIN_BYTES + 2 * largestSize;
   if (await records.get("spare size") >= needed) return;
   const blocks = Array.from({ length: Math.ceil(needed / BLOCK_BYTES) }, () => crypto.getRandomValues(new Uint8Array(BLOCK_BYTES)));
   records.put("spare", blocks);

@@ -3,17 +3,18 @@
 import { ConflictError, nodeError, UnavailableError } from "../errors.js";
 import { makeOpaque } from "../opaque.js";
 import { abortable, sleep } from "../wait.js";
-import { describeUpload, DeviceAttachments, removeUpload, retryUpload } from "./attachments.js";
+import { DeviceAttachments, removeUpload, retryUpload } from "./attachments.js";
 import { mergeBlockedKeys, mergeChangedKeys } from "./blocked-keys.js";
 import { CaughtUp } from "./caught-up.js";
 import { closedError } from "./database.js";
 import { Presence } from "./editing/presence.js";
-import { copyOf, plainEntry, savedEntry } from "./entries.js";
+import { copyOf, savedEntry } from "./entries.js";
 import { forwarderOf } from "./forward.js";
 import { HandlerLoads } from "./handler-loads.js";
 import { isOwner } from "./identity.js";
 import { LostList } from "./lost.js";
 import { OverlapList } from "./overlaps.js";
+import { PendingList } from "./pending-list.js";
 import { addPrefixes, areSame, fromPrefix, isCopied, removePrefix, spanOf, toPrefix } from "./prefixes.js";
 import { needsRetry } from "./queue/blocked.js";
 import { awaitsJoin } from "./queue/joins.js";
@@ -66,15 +67,14 @@ export class DeviceStore {
   #spaceList;
   /** It is for the requests that any tab makes by itself. */
   #remote;
-  /** @type {Map<string, PendingWrite>} The descriptions of the uploads, by their JSON. */
-  #uploads = new Map();
+  #pending = new PendingList();
   #controller = new AbortController();
   #changed = new Wakeup();
   /** @type {Set<{listener: (status: Status) => void}>} */
   #subscribers = new Set();
   /** @type {Status} */
   #status = {
-    ready: false, connected: false, error: null, pending: [], blocked: [], overlaps: [], persistent: false,
+    ready: false, connected: false, error: null, ...this.#pending.lists, overlaps: [], persistent: false,
     closed: false, copying: [], lost: [], undecided: 0, omitted: 0, warnings: [], prefixes: null,
     spacesPaused: false, current: false,
   };
@@ -83,8 +83,6 @@ export class DeviceStore {
   /** Some table had a copy when the store was opened. */
   #hadCopy;
   #hasAskedToPersist = false;
-  /** @type {WeakMap<Write, PendingWrite>} */
-  #described = new WeakMap();
   #loads;
 
   /**
@@ -166,7 +164,7 @@ export class DeviceStore {
     const [round, position] = await this.#transact(({ queue }) => [queue.makeAllDue(), queue.header.position]);
     const isDone = () => {
       const isCurrent = this.database.meta.syncedRound >= round && this.#lost.isCheckedSince(round);
-      return isCurrent && this.#overlaps.isSettled && this.#undeliveredUpTo(position).length === 0;
+      return isCurrent && this.#overlaps.isSettled && !this.#hasUndeliveredUpTo(position);
     };
     for (;;) {
       await this.until(() => isDone() || Boolean(this.#refusedIn(round, position)), signal);
@@ -184,10 +182,12 @@ export class DeviceStore {
   }
 
   /** @param {number} position */
-  #undeliveredUpTo(position) {
+  #hasUndeliveredUpTo(position) {
     const { queue, meta } = this.database;
-    const writes = [...queue.writes.values()].filter((write) => (write.firstPosition ?? write.position) <= position);
-    return [...writes, ...meta.uploads?.filter((upload) => upload.position <= position) ?? []];
+    for (const write of queue.writes.values()) {
+      if (startsBy(write, position)) return true;
+    }
+    return Boolean(meta.uploads?.some((upload) => startsBy(upload, position)));
   }
 
   /**
@@ -196,9 +196,10 @@ export class DeviceStore {
    * @param {number} position
    */
   #refusedIn(round, position) {
-    return this.#undeliveredUpTo(position).find((write) => {
+    const { queue, meta: { uploads = [] } } = this.database;
+    return [...queue.refused(), ...uploads].filter((write) => startsBy(write, position)).find((write) => {
       const isRefused = write.reason && (needsRetry(write) || (write.round ?? 0) >= round);
-      return isRefused && !("awaitsJoin" in write && awaitsJoin(this.database.queue, write));
+      return isRefused && !("awaitsJoin" in write && awaitsJoin(queue, write));
     });
   }
 
@@ -305,7 +306,7 @@ export class DeviceStore {
         throw new ConflictError("pending_writes", "the cluster may have lost entries that this device has: " +
           "wait until none is undecided in the status, and recover or discard the lost ones, or pass force");
       }
-      const count = step.queue.undelivered().length + (step.meta.uploads?.length ?? 0);
+      const count = step.queue.numUndelivered + (step.meta.uploads?.length ?? 0);
       const subject = count === 1 ? "1 write is" : `${count} writes are`;
       if (count > 0 && !force) throw new ConflictError("pending_writes", `${subject} not delivered yet: wait for sync(), or pass force`);
       step.clear();
@@ -323,7 +324,7 @@ export class DeviceStore {
     const views = [...this.views];
     this.database.isDeleted = true;
     const closing = this.close();
-    this.#setStatus({ pending: [], blocked: [], overlaps: [], lost: [], undecided: 0, omitted: 0 });
+    this.#setStatus({ ...this.#pending.clear(), overlaps: [], lost: [], undecided: 0, omitted: 0 });
     for (const view of views) view.clear();
     this.#spaceList.show([]);
     return closing;
@@ -445,17 +446,11 @@ export class DeviceStore {
     for (const view of this.views) view.noteChange(hasSamePrefixes ? changed : undefined);
     this.caughtUp.noteChange();
     this.#loadLost().catch((error) => this.#status.closed || console.error(error));
-    this.#uploads = new Map(meta.uploads?.map((upload) => {
-      const json = JSON.stringify(upload);
-      return [json, this.#uploads.get(json) ?? describeUpload(upload)];
-    }));
-    const writes = queue.undelivered().map((write) => this.#describe(write));
-    const pending = [...writes, ...this.#uploads.values()].sort((a, b) => a.id - b.id);
+    const { pending, blocked } = this.#pending.update(queue, meta.uploads);
     this.#loadOverlaps().catch((error) => this.#status.closed || console.error(error));
     const overlaps = this.#overlaps.shown();
     const copying = this.#options.tables.filter((name) => !meta.tables.has(name)).map((name) => this.#progressOf(name));
     const ready = this.#status.ready || copying.length === 0;
-    const blocked = pending.filter(({ state }) => state === "blocked");
     const spacesPaused = [...meta.tables.values()].some(({ copy }) => copy?.spacesPaused);
     this.#setStatus({ ready, copying, pending, blocked, overlaps, prefixes, spacesPaused });
     this.#loadSpaces().catch((error) => this.#status.closed || console.error(error));
@@ -513,24 +508,15 @@ export class DeviceStore {
     if (this.#status.blocked.length > 0) await this.#transact((step) => mergeBlockedKeys(step, this.handlers));
   }
 
-  /** @param {Write} write */
-  #describe(write) {
-    const { position: id, table, key, state, reason, message, unanswered } = write;
-    const described = this.#described.get(write) ?? /** @type {PendingWrite} */ ({
-      id, table, key: plainEntry(key, null).key, state, reason, message, mayHaveCounted: unanswered > 0 || reason === "diverged",
-      get value() { return plainEntry(key, write.value); },
-      get base() { return plainEntry(key, write.base); },
-    });
-    this.#described.set(write, described);
-    return described;
-  }
-
   /** @param {Partial<Status>} fields */
   #setStatus(fields) {
     /** @type {Record<string, any>} */
     const before = this.#status;
     const isSame = (/** @type {any} */ a, /** @type {any} */ b) => Array.isArray(a) ? areSame(a, b) : a === b;
-    const news = Object.entries(fields).filter(([name, value]) => !isSame(value, before[name]));
+    const news = Object.entries(fields).filter(([name, value]) => {
+      // These two may be long, and are new arrays only if they have changed.
+      return name === "pending" || name === "blocked" ? value !== before[name] : !isSame(value, before[name]);
+    });
     this.#changed.raise();
     if (news.length === 0) return;
     this.#status = { ...this.#status, ...Object.fromEntries(news) };
@@ -540,4 +526,13 @@ export class DeviceStore {
   static {
     makeOpaque(this);
   }
+}
+
+/**
+ * Reports whether a write or an upload has an edit from up to a position.
+ * @param {{position: number, firstPosition?: number}} write
+ * @param {number} limit
+ */
+function startsBy({ position, firstPosition = position }, limit) {
+  return firstPosition <= limit;
 }

@@ -41,8 +41,7 @@ export function sourcesText(records, write) {
  */
 function sourcesOf(records, put) {
   if (!put.value) return [];
-  const moves = records.undelivered().filter(({ table, movedTo }) => movedTo === put.key && table === put.table);
-  return moves.filter(({ position }) => position > startOf(put)).flatMap((move) => {
+  return records.movesTo(idOf(put)).filter(({ position }) => position > startOf(put)).flatMap((move) => {
     const writes = records.undeliveredOf(idOf(move));
     const creation = writes.find((write) => !write.base && startOf(write) < startOf(put));
     if (creation) return sourcesOf(records, creation);

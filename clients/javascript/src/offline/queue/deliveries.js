@@ -23,11 +23,18 @@ export class Deliveries {
   /** @type {Set<string>} The latest versions that the current feed has shown or confirmed. */
   #noted = new Set();
   #notedBytes = 0;
+  #awaiting;
 
   /** @param {Records} records */
   constructor(records) {
     this.#records = records;
     this.#confirmed = records.newMapByPosition();
+    this.#awaiting = records.newUndeliveredGroups(({ awaited }) => awaited.length > 0 ? true : undefined);
+  }
+
+  /** Returns the undelivered writes that await others, whether or not those have been confirmed. */
+  awaiting() {
+    return [...this.#awaiting.of(true)];
   }
 
   /**
@@ -88,7 +95,8 @@ export class Deliveries {
    * @returns {Delivery[]}
    */
   unconfirmed() {
-    return [...this.#records.writes.values()].flatMap((write) => {
+    const writes = [...this.#records.allDelivered(), ...this.awaiting()].sort((a, b) => a.position - b.position);
+    return writes.flatMap((write) => {
       if (needsRetry(write)) return [];
       const { table, key } = write;
       const named = isUndelivered(write)
@@ -126,8 +134,8 @@ export class Deliveries {
 
   /** Removes the delivered writes that are the last of their keys, which then show the copy's older entries. */
   forgetShown() {
-    for (const write of this.#records.writes.values()) {
-      if (!isUndelivered(write) && write === this.#records.last(idOf(write))) this.#records.remove(write);
+    for (const write of this.#records.allDelivered()) {
+      if (write === this.#records.last(idOf(write))) this.#records.remove(write);
     }
   }
 

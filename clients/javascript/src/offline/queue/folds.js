@@ -37,6 +37,8 @@ export class Folds {
   #deliveries;
   /** @type {Map<number, Delivery[]>} What the first waiting write of a key is held for. */
   #held;
+  /** The writes that may be foldable, by the period in which they were begun. */
+  #byPeriod;
 
   /**
    * @param {Records} records
@@ -46,6 +48,10 @@ export class Folds {
     this.#records = records;
     this.#deliveries = deliveries;
     this.#held = records.newMapByPosition();
+    this.#byPeriod = records.newGroups((write) => {
+      const mayBeFoldable = write.state === "waiting" && changesOnlyValue(write);
+      return mayBeFoldable && write.begunAt !== undefined ? periodOf(write.begunAt) : undefined;
+    });
   }
 
   /**
@@ -53,7 +59,8 @@ export class Folds {
    * @param {Time} now
    */
   candidates(now) {
-    return this.#records.undelivered().filter((write) => this.#isCandidate(now, write));
+    const period = periodOf(now.wall), recent = [...this.#byPeriod.of(period - 1), ...this.#byPeriod.of(period)];
+    return recent.filter((write) => this.#isCandidate(now, write)).sort((a, b) => a.position - b.position);
   }
 
   /**
@@ -178,6 +185,14 @@ function hasKnownBase({ context, parent, awaited, hasDiscardedBase }) {
 /** @param {Write} write */
 function wasRefused({ isUnfolded, firstPosition }) {
   return isUnfolded || firstPosition !== undefined;
+}
+
+/**
+ * A write that is young enough to be folded was begun in the current period or in the one before.
+ * @param {number} wall
+ */
+function periodOf(wall) {
+  return Math.floor(wall / MAX_AGE_MS);
 }
 
 /**

@@ -42,7 +42,7 @@ export class Joins {
 
   /** Returns the writes for which to call `join` now. */
   candidates() {
-    return this.#records.undelivered().filter((write) => this.#isDue(write));
+    return this.#records.refused().filter((write) => this.#isDue(write));
   }
 
   /** @param {Write} write */

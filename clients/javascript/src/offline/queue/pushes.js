@@ -25,6 +25,8 @@ export const MAX_WRITES = 256;
 const MAX_BATCH_BYTES = 64 << 10, MAX_SMALL_BYTES = 16 << 10, MAX_MESSAGE = 512;
 const FIRST_PAUSE_MS = 250, MAX_PAUSE_MS = 16_000, BLOCKED_PAUSE_MS = 60_000;
 const STALL_AFTER_MS = 180_000, MIN_STALL_ATTEMPTS = 12;
+/** Sorts before the round of any refusal. */
+const NEVER_REFUSED = -1;
 
 /** Pushes schedules the attempts of the leading tab. */
 export class Pushes {
@@ -36,6 +38,10 @@ export class Pushes {
   #refusals;
   /** @type {Streak | undefined} */
   #failures;
+  #byIsLarge;
+  /** The undelivered writes of each device ID and table, in the order of their numbers. */
+  #bySequence;
+  #postponed;
 
   /**
    * @param {Records} records
@@ -49,6 +55,9 @@ export class Pushes {
     this.#folds = folds;
     this.#keeping = keeping;
     this.#refusals = records.newMapByPosition();
+    this.#byIsLarge = records.newUndeliveredGroups(isLargeWrite);
+    this.#bySequence = records.newUndeliveredGroups(sequenceOf, ({ number }) => number);
+    this.#postponed = records.newGroups(({ state, message }) => state === "sent" && message ? true : undefined);
   }
 
   /**
@@ -57,14 +66,22 @@ export class Pushes {
    * @param {boolean} isLarge
    */
   due(now, isLarge) {
-    const ofKept = this.#resendable(now, isLarge).reduce((least, { pause }) => Math.min(least, pause), Infinity);
-    return this.#sendable(isLarge).reduce((least, write) => Math.min(least, this.#pauseOf(write, now)), ofKept);
+    let least = this.#resendable(now, isLarge).reduce((ms, { pause }) => Math.min(ms, pause), Infinity);
+    for (const write of this.#sendable(isLarge)) {
+      least = Math.min(least, this.#pauseOf(write, now));
+      if (least === 0) break;
+    }
+    return least;
+  }
+
+  /** Returns the oldest write that a node has postponed. */
+  firstPostponed() {
+    return this.#postponed.first(true);
   }
 
   /** Returns the writes for which `next` needs the key's entry in the copy. */
   lackingContext() {
-    const lacksContext = (/** @type {Write} */ write) => write.state === "waiting" && write.awaited.length > 0;
-    return this.#records.undelivered().filter((write) => lacksContext(write) && this.#isSendable(write));
+    return this.#deliveries.awaiting().filter((write) => write.state === "waiting" && this.#isSendable(write));
   }
 
   /**
@@ -76,11 +93,12 @@ export class Pushes {
    */
   next(now, { isLarge, limit, copies }) {
     const { header: { round }, kept } = this.#records;
-    const marks = marksOf([...this.#records.undelivered(), ...kept.values()]);
+    const lowest = [...this.#bySequence.names()].flatMap((name) => this.#bySequence.first(name) ?? []);
+    const marks = marksOf([...lowest, ...kept.values()]);
     return this.#choose(now, isLarge, limit).map((write) => {
       const marked = write.isResent ? write : this.#markSent(write, copies.get(write.position));
       const sent = write.state === "waiting" ? nameOwnDelete(this.#records, marked) : marked;
-      return { ...sent, context: contextToSend(sent), mark: marks.get(sent.device + sent.table) ?? 0, round };
+      return { ...sent, context: contextToSend(sent), mark: marks.get(sequenceOf(sent)) ?? 0, round };
     });
   }
 
@@ -196,13 +214,19 @@ export class Pushes {
    */
   #choose(now, isLarge, limit) {
     /** @param {Write} write */
-    const refusalOf = (write) => this.#refusalOf(write) ?? { round: write.reason ? 0 : -1, due: 0 };
-    const due = this.#sendable(isLarge).filter((write) => this.#pauseOf(write, now) === 0);
-    due.sort((a, b) => refusalOf(a).round - refusalOf(b).round || refusalOf(a).due - refusalOf(b).due);
+    const refusalOf = (write) => this.#refusalOf(write) ?? { round: write.reason ? 0 : NEVER_REFUSED, due: 0 };
     const resent = this.#resendable(now, isLarge).flatMap(({ write, pause }) => pause === 0 ? write : []);
     const resentKeys = new Set(resent.map(idOf)); // a push has at most one write of each key
-    let bytes = 0;
-    return [...resent, ...due.filter((write) => !resentKeys.has(idOf(write)))].slice(0, limit).filter((write, i) => {
+    const due = [];
+    let numUnrefused = 0, bytes = 0;
+    for (const write of this.#sendable(isLarge)) {
+      if (this.#pauseOf(write, now) !== 0 || resentKeys.has(idOf(write))) continue;
+      due.push(write);
+      if (refusalOf(write).round === NEVER_REFUSED) numUnrefused++;
+      if (numUnrefused >= limit) break; // no later write would go before these
+    }
+    due.sort((a, b) => refusalOf(a).round - refusalOf(b).round || refusalOf(a).due - refusalOf(b).due);
+    return [...resent, ...due].slice(0, limit).filter((write, i) => {
       bytes += sizeOf(write);
       return i === 0 || bytes <= MAX_BATCH_BYTES;
     });
@@ -279,8 +303,10 @@ export class Pushes {
   }
 
   /** @param {boolean} wantsLarge */
-  #sendable(wantsLarge) {
-    return this.#records.undelivered().filter((write) => isLargeWrite(write) === wantsLarge && this.#isSendable(write));
+  *#sendable(wantsLarge) {
+    for (const write of this.#byIsLarge.of(wantsLarge)) {
+      if (this.#isSendable(write)) yield write;
+    }
   }
 
   /** @param {Write} write */
@@ -322,10 +348,16 @@ export class Pushes {
 function marksOf(writes) {
   /** @type {Map<string, number>} */
   const marks = new Map();
-  for (const { table, device, number } of writes) {
-    marks.set(device + table, Math.min(number, marks.get(device + table) ?? number));
+  for (const write of writes) {
+    const sequence = sequenceOf(write);
+    marks.set(sequence, Math.min(write.number, marks.get(sequence) ?? Infinity));
   }
   return marks;
+}
+
+/** @param {Pick<Write, "table" | "device">} write */
+function sequenceOf({ table, device }) {
+  return device + table;
 }
 
 /** @param {Write} write */

@@ -6,6 +6,7 @@
 // needs a correction.
 //
 //   records.js         what is stored, and what readers see
+//   groups.js          indexes of the writes
 //   write.js           what an edit does to the queue
 //   links.js           which base and context a write gets
 //   pushes.js          which writes are sent when, and what the answers mean
@@ -21,7 +22,7 @@
 //
 // The caller stores `changes` atomically, and only then acknowledges a write or sends a push.
 
-import { errorOf } from "../clock.js";
+import { errorOf, needsCorrection } from "../clock.js";
 import { idOf } from "../wire.js";
 import {
   blockedAt, cancelMoves, discardAlone, discardWithDependents, needsRetry, renew, replace,
@@ -126,7 +127,7 @@ export class Queue extends Records {
     // that would make all its offline edits two seconds older.
     const isPlausible = reported <= estimate && estimate <= reported + roundTrip;
     const at = isPlausible ? estimate : reported, error = at - estimate;
-    for (const write of this.writes.values()) {
+    for (const write of needsCorrection(error) ? this.writes.values() : []) {
       const shift = clock && write.state === "waiting" && errorOf(clock, error, write);
       if (shift) this.update(write, { editTime: write.editTime + shift });
     }
@@ -147,10 +148,10 @@ export class Queue extends Records {
    * @returns {Report}
    */
   report(now) {
-    const writes = this.undelivered(), time = this.clusterTime(now);
+    const [oldest] = this.eachUndelivered(), time = this.clusterTime(now);
     return {
-      device: this.header.device ?? "", writes: writes.length, blocked: writes.filter(({ reason }) => reason).length,
-      bytes: this.bytes, maxBytes: this.maxBytes, ageMs: Math.max(time - (writes[0]?.editTime ?? time), 0),
+      device: this.header.device ?? "", writes: this.numUndelivered, blocked: this.refused().length,
+      bytes: this.bytes, maxBytes: this.maxBytes, ageMs: Math.max(time - (oldest?.editTime ?? time), 0),
     };
   }
 }

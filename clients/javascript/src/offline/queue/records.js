@@ -1,8 +1,9 @@
-// The stored state of the queue, and its index by key. Every change goes through this file.
+// The stored state of the queue, and its indexes. Every change goes through this file.
 
 import { UnavailableError } from "../../errors.js";
 import { clusterTime } from "../clock.js";
 import { idOf } from "../wire.js";
+import { Groups } from "./groups.js";
 
 /** @import { Header, Kept, Seen, Time, Version, Write } from "./types.js" */
 
@@ -10,6 +11,7 @@ import { idOf } from "../wire.js";
 export const WRITE_OVERHEAD = 128;
 export const MAX_VALUE_BYTES = 1 << 20;
 const MAX_VERSIONS = 2048;
+const SIZE_STEP_BYTES = 32 << 10;
 
 /** Records holds the header, the writes and the versions, and collects their changes for the caller to store. */
 export class Records {
@@ -29,6 +31,8 @@ export class Records {
   changes = new Map();
   /** @type {Set<string>} The keys whose writes have changed. The caller clears it. */
   touched = new Set();
+  /** @type {Set<number>} The positions whose writes have changed. The caller clears it. */
+  touchedPositions = new Set();
   /** The size of all writes, which maxBytes limits. */
   bytes = 0;
 
@@ -40,6 +44,12 @@ export class Records {
   #retainedByPosition = new Map();
   /** @type {Map<number, unknown>[]} */
   #mapsByPosition = [this.writes];
+  /** @type {Groups[]} */
+  #allGroups = [];
+  #byDelivery = this.newGroups(isUndelivered);
+  #refused = this.newUndeliveredGroups(({ reason }) => reason ? true : undefined);
+  #byTarget = this.newUndeliveredGroups(targetOf);
+  #bySize = this.newUndeliveredGroups(roundedSizeOf);
   #newID;
   #highestPosition = 0;
 
@@ -75,6 +85,24 @@ export class Records {
     const map = new Map();
     this.#mapsByPosition.push(map);
     return map;
+  }
+
+  /**
+   * Returns an index that follows all changes of the writes. Call it before any are loaded.
+   * @param {ConstructorParameters<typeof Groups>} rules
+   */
+  newGroups(...rules) {
+    const groups = new Groups(...rules);
+    this.#allGroups.push(groups);
+    return groups;
+  }
+
+  /**
+   * Is `newGroups` without the delivered writes.
+   * @param {ConstructorParameters<typeof Groups>} rules
+   */
+  newUndeliveredGroups(...[nameOf, rankOf]) {
+    return this.newGroups((write) => isUndelivered(write) ? nameOf(write) : undefined, rankOf);
   }
 
   /**
@@ -125,7 +153,39 @@ export class Records {
   }
 
   undelivered() {
-    return [...this.writes.values()].filter(isUndelivered);
+    return [...this.eachUndelivered()];
+  }
+
+  /** Is `undelivered` for a caller that may stop early, and changes no write meanwhile. */
+  eachUndelivered() {
+    return this.#byDelivery.of(true);
+  }
+
+  get numUndelivered() {
+    return this.#byDelivery.count(true);
+  }
+
+  /** Returns the delivered writes that are not retained. */
+  allDelivered() {
+    return [...this.#byDelivery.of(false)];
+  }
+
+  /** Returns the undelivered writes that have a reason. */
+  refused() {
+    return [...this.#refused.of(true)];
+  }
+
+  /**
+   * Returns the undelivered deletes of the moves to a key.
+   * @param {string} id
+   */
+  movesTo(id) {
+    return [...this.#byTarget.of(id)];
+  }
+
+  /** Returns the size of the values of the largest undelivered write, rounded up to 32 KiB. */
+  largestSize() {
+    return Math.max(0, ...Array.from(this.#bySize.names(), Number));
   }
 
   /**
@@ -299,11 +359,20 @@ export class Records {
     const id = idOf(write), old = this.writes.get(write.position);
     this.touched.add(id);
     this.bytes += storedSizeOf(write) - (old ? storedSizeOf(old) : 0);
-    if (!old) this.#positions.set(id, [...this.#positions.get(id) ?? [], write.position]);
+    this.#regroup(write.position, old, write);
+    const positions = this.#positions.get(id) ?? [];
+    if (!old) positions.push(write.position);
+    this.#positions.set(id, positions);
     this.writes.set(write.position, write);
     // The parts of a folded write may come back after later writes were made.
     if (!old && write.position < this.#highestPosition) this.#sort(id);
     this.#highestPosition = Math.max(this.#highestPosition, write.position);
+  }
+
+  /** @type {(position: number, old: Write | undefined, next: Write | undefined) => void} */
+  #regroup(position, old, next) {
+    this.touchedPositions.add(position);
+    for (const groups of this.#allGroups) groups.replace(old, next);
   }
 
   /** @param {string} id */
@@ -321,6 +390,7 @@ export class Records {
     const id = idOf(old), positions = this.#positions.get(id) ?? [];
     this.touched.add(id);
     this.bytes -= storedSizeOf(old);
+    this.#regroup(position, old, undefined);
     for (const map of this.#mapsByPosition) map.delete(position);
     positions.splice(positions.indexOf(position), 1);
     if (positions.length === 0) this.#positions.delete(id);
@@ -353,6 +423,17 @@ export function storedSizeOf(write) {
 /** @param {Pick<Write, "table" | "key" | "value" | "base" | "context">} write */
 export function sizeOf({ table, key, value, base, context }) {
   return WRITE_OVERHEAD + table.length + key.length + (value?.length ?? 0) + (base?.length ?? 0) + context.length;
+}
+
+/** @param {Write} write */
+function roundedSizeOf({ value, base, merged }) {
+  const size = (value?.length ?? 0) + (base?.length ?? 0) + (merged?.length ?? 0);
+  return Math.ceil(size / SIZE_STEP_BYTES) * SIZE_STEP_BYTES;
+}
+
+/** @param {Write} write */
+function targetOf({ table, movedTo }) {
+  return movedTo === undefined ? undefined : idOf({ table, key: movedTo });
 }
 
 /** @param {Kept | undefined} kept */
