@@ -13,7 +13,7 @@ import { hashOfSibling, hasMerged } from "./feed-codec.js";
 import { hasKey } from "./follower.js";
 import { afterFile, fileEntries, recoverFile, refineAnswer } from "./lost-files.js";
 import { askAboutSpace, recoverSpace, spaceEntries } from "./lost-spaces.js";
-import { areSame } from "./prefixes.js";
+import { areSame, covers, spanOf } from "./prefixes.js";
 import { asKvnodeError } from "./remote.js";
 import { epochOf, hasGoneBack } from "./space-copy.js";
 import { fetchSpaces } from "./space-list.js";
@@ -140,7 +140,8 @@ export async function replacedBy(step, { table, copy, isNew, rows }) {
   const replaced = [...held.values()].filter((one) => {
     const stays = !copy?.awaited.has(one.key) && keeps(rows.get(one.key), one);
     // A restore can also take a record away from its holder. A node tells that from a right that has ended.
-    const mayHaveLostRight = hasOtherMembers(old, copy) || copy?.id !== old.id;
+    const isOfReplacedTable = copy?.id !== old.id && covers(copy?.followed, spanOf(one.key));
+    const mayHaveLostRight = hasOtherMembers(old, copy) || isOfReplacedTable;
     const wasWritable = mayHaveLostRight && hasKey(old.write, one.key);
     return !stays && (wasWritable || hasKey((copy ?? old).write, one.key));
   });

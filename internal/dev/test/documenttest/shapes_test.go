@@ -97,12 +97,13 @@ func TestADocumentThatCannotBeUpgradedIsNeitherMergedNorAccepted(t *testing.T) {
 			require.Equal(t, plugins.Failed, v.Kind)
 			require.Contains(t, v.Message, want)
 		}
-		for _, w := range []writecheck.Write{{After: []byte(value)}, {Before: []byte(value), After: []byte(`{}`)}} {
-			result, err := m.CheckWrite(t.Context(), w)
-			require.NoError(t, err)
-			require.Contains(t, result.Refusal, want)
-		}
-		_, err := m.ListChanges(t.Context(), plugins.Edit{Base: []byte(`{}`), Value: []byte(value)})
+		result, err := m.CheckWrite(t.Context(), writecheck.Write{Before: []byte(`{}`), After: []byte(value)})
+		require.NoError(t, err)
+		require.Contains(t, result.Refusal, want)
+		result, err = m.CheckWrite(t.Context(), writecheck.Write{Before: []byte(value), After: []byte(`{}`)})
+		require.NoError(t, err)
+		require.Empty(t, result.Refusal, "a stored one can be corrected")
+		_, err = m.ListChanges(t.Context(), plugins.Edit{Base: []byte(`{}`), Value: []byte(value)})
 		require.ErrorIs(t, err, plugins.ErrNotListed)
 	}
 }

@@ -77,8 +77,7 @@ func (m *Machine) setAside(old *table, d *draft) {
 	if !isWritable {
 		return
 	}
-	// A restore can also take a record away from its holder. A core tells that from a right that has ended.
-	keepsOldRights := d.phase == absent || d.id != old.id || hasOtherMembers(old.access, d.access)
+	keepsOldRights := d.phase == absent || hasOtherMembers(old.access, d.access)
 	if !d.isFullCopy && !keepsOldRights {
 		return
 	}
@@ -88,7 +87,9 @@ func (m *Machine) setAside(old *table, d *draft) {
 	}
 	var found []*lost.Entry
 	for _, key := range m.device.keysAtRisk(old, d) {
-		mayWrite := d.access.Write.Has(key) || keepsOldRights && old.access.Write.Has(key)
+		// A restore can also take a record away from its holder. A core tells that from a right that has ended.
+		isOfReplacedTable := d.id != old.id && hasKey(m.state.followed, key)
+		mayWrite := d.access.Write.Has(key) || (keepsOldRights || isOfReplacedTable) && old.access.Write.Has(key)
 		if e := m.replacedEntry(old, d, key); e != nil && mayWrite {
 			e.Context = feed.WithSpacesEpoch(e.Context, former.EpochOf(key))
 			found = append(found, e)
