@@ -169,6 +169,14 @@ func (s historySource) IsAhead(h *history.Table, edit *history.Edit) bool {
 	return err == nil && s.e.shared.isEditAhead(t, edit.Key, &edit.Head)
 }
 
+func (s historySource) MayBeRebasedElsewhere(h *history.Table, edit *history.Edit) bool {
+	t, err := s.e.shared.store.table(h.Name)
+	if err != nil || edit.IsFromBackup() || edit.Dot().Actor == s.e.shared.cfg.Actor {
+		return false
+	}
+	return t.checks.isActive.Load() || t.schema != nil || caller.IsEndUser(edit.User)
+}
+
 // isEditAhead reports whether the history has got an edit from another member before the table has.
 func (sh *sharedState) isEditAhead(t *table, key string, edit *history.Head) bool {
 	if !t.isReplicated() || edit.IsFromBackup() {

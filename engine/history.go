@@ -82,7 +82,28 @@ func (sh *sharedState) historyEdit(t *table, l *replica.LoggedEdit) history.Edit
 		e.Previous = new(sh.editOfRecord(&replica.LoggedEdit{Record: known, Key: l.Key}))
 		setExpiry(t, e.Previous, v.Ends)
 	}
+	if l.Sent() != nil {
+		setSent(&e, l)
+	}
 	return e
+}
+
+// setSent adds the edit that the client of a rebased write has sent.
+func setSent(e *history.Edit, l *replica.LoggedEdit) {
+	sent := l.Sent()
+	e.Sent = &history.Sent{LacksBase: sent.Base.Kind == merge.Missing}
+	e.SentBase, e.SentValue = sent.Base.Bytes, sent.Value.Bytes
+	switch {
+	case sent.Value.Kind == merge.Absent:
+		e.Sent.Kind = history.Deleted
+	case sent.Base.Kind == merge.Absent:
+		e.Sent.Kind = history.Created
+	}
+	if l.IsVoid() {
+		// An entry needs a stored edit, and any will do that changes nothing. This one takes no further room.
+		e.Base, e.Value = e.SentBase, e.SentBase
+		e.IsUndo = false
+	}
 }
 
 // setExpiry tells an expiry time that an end user has chosen from one that the table or an operator has.

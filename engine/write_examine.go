@@ -257,6 +257,7 @@ func (e *Engine) examine(ctx context.Context, r *writeRequest, w replica.Write) 
 		return x, err
 	}
 	x.keepSentChange()
+	x.keepSentEdit()
 	return x, nil
 }
 
@@ -359,6 +360,18 @@ func (x *examination) rebaseWrite(ctx context.Context) error {
 		w.Ends = x.expiryAsSibling()
 	}
 	return x.checkResult(ctx)
+}
+
+// keepSentEdit gives the history the edit as its client has made it.
+func (x *examination) keepSentEdit() {
+	if !x.t.keepsHistory() {
+		return
+	}
+	sent := replica.SentEdit{Base: merge.Value{Kind: x.base.Kind, Bytes: bytes.Clone(x.base.Bytes)}, Value: merge.Value{Kind: merge.Absent}}
+	if !x.sent.Delete {
+		sent.Value = merge.Value{Bytes: bytes.Clone(x.sent.Value)}
+	}
+	x.stored.SetSent(&sent)
 }
 
 // bringsBackWhole reports whether the result of an edit of a deleted key contains the value that was deleted. A handler that

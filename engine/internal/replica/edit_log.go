@@ -17,7 +17,7 @@ const (
 	// Beyond maxLogBytes, which takes a disk that has stalled, it leaves out all.
 	maxReceivedLogBytes, maxLogBytes = 4 << 20, 64 << 20
 	// loggedEditBytes is the size of a LoggedEdit without its key and values.
-	loggedEditBytes = 416
+	loggedEditBytes = 432
 )
 
 // LoggedEdit is a client's edit or, with the value merge.Expired, the expiry of a key. It is for package engine.
@@ -31,10 +31,26 @@ type LoggedEdit struct {
 	previous  *Version
 	newExpiry Instant
 	isLate    bool
-	// isAlwaysListed and delivery are those of the Write.
+	// isAlwaysListed, delivery and sent are those of the Write.
 	isAlwaysListed bool
 	delivery       string
+	sent           *SentEdit
+	isVoid         bool
 }
+
+// SentEdit is what the client of a rebased write has read and written. Its values are immutable.
+type SentEdit struct {
+	Base, Value merge.Value
+}
+
+// SetSent makes the edit log list the write with its client's own edit, even if it changes nothing.
+func (w *Write) SetSent(sent *SentEdit) { w.sent = sent }
+
+// Sent returns what SetSent has said about a local write, or nil.
+func (e *LoggedEdit) Sent() *SentEdit { return e.sent }
+
+// IsVoid reports whether the write has changed nothing, and is listed only because of Sent.
+func (e *LoggedEdit) IsVoid() bool { return e.isVoid }
 
 // SetDelivery describes how a device has sent the write. The replica only passes that to its edit log.
 func (w *Write) SetDelivery(delivery string) { w.delivery = delivery }
@@ -104,6 +120,8 @@ type editLog struct {
 	edits      []LoggedEdit
 	bytes      int
 	numOmitted uint64
+	// hasSent says that the log has a rebased write, which may be the only change of the replica.
+	hasSent bool
 }
 
 // LogEdits turns the edit log on or off.
@@ -125,6 +143,7 @@ func (r *Replica) TakeLoggedEdits() []LoggedEdit {
 	l := &r.threeWay.log
 	taken := l.edits
 	l.edits, l.bytes = nil, 0
+	l.hasSent = false
 	return taken
 }
 
@@ -140,7 +159,7 @@ func (r *Replica) logWrite(w *Write, old *entry, d *merge.Draft, v *Version) {
 	if !l.isOn {
 		return
 	}
-	e := LoggedEdit{Record: d.RecordFor(v.ForMerge()), Key: old.at.key, delivery: w.delivery, isAlwaysListed: w.isAlwaysListed}
+	e := LoggedEdit{Record: d.RecordFor(v.ForMerge()), Key: old.at.key, delivery: w.delivery, isAlwaysListed: w.isAlwaysListed, sent: w.sent}
 	unexpired := r.expiryRule.Unexpired(old.Versions, w.Time)
 	isExpiry := e.Value.Kind == merge.Expired && !IsAbsent(old.Versions) // the tombstone of a lost key has that kind too
 	// A key may be written again before its expiry has been carried out, which then leaves no record.
@@ -148,6 +167,7 @@ func (r *Replica) logWrite(w *Write, old *entry, d *merge.Draft, v *Version) {
 		r.logExpiry(e.Key, old.Versions, v.Stamp)
 	}
 	if w.Settles || e.Value.Kind == merge.Expired {
+		l.addVoid(e)
 		return
 	}
 	e.compareWith(unexpired, v.Ends)
@@ -161,6 +181,17 @@ func (r *Replica) logWrite(w *Write, old *entry, d *merge.Draft, v *Version) {
 	}
 	e.Value.Bytes = valueForLog(e.Value.Bytes)
 	l.add(e)
+}
+
+// logNoOp logs a rebased write that makes no version, such as a delete that has lost. Its dot has no counter.
+func (r *Replica) logNoOp(w *Write, old *entry, d *merge.Draft) {
+	l := &r.threeWay.log
+	if !l.isOn || w.sent == nil || !d.Repeats.IsZero() {
+		return
+	}
+	v := Version{Dot: clock.Dot{Actor: r.self}, Stamp: r.stamp(w, old, nil), Deleted: true}
+	v.Past = onlyMetadata(w.metadataAt(v.Stamp, ""))
+	l.addVoid(LoggedEdit{Record: d.RecordFor(v.ForMerge()), Key: old.at.key, sent: w.sent})
 }
 
 // unloggedDots returns the dots of the records in a peer's object that are new here. news is the result of prepareRecords.
@@ -222,17 +253,36 @@ func (r *Replica) logReceivedExpiry(key string, old []Version, at clock.Timestam
 }
 
 func (l *editLog) add(e LoggedEdit) {
-	switch {
-	case !e.isListed():
-	case l.bytes > maxLogBytes:
+	if e.isListed() {
+		l.append(e)
+	} else {
+		l.addVoid(e)
+	}
+}
+
+// addVoid takes a write that changes nothing, and logs it if it was rebased.
+func (l *editLog) addVoid(e LoggedEdit) {
+	if e.sent != nil {
+		record := merge.Record{Version: e.Version, ID: e.ID}
+		record.Value = merge.Value{}
+		l.append(LoggedEdit{Record: record, Key: e.Key, sent: e.sent, isVoid: true, isLate: true})
+	}
+}
+
+func (l *editLog) append(e LoggedEdit) {
+	if l.bytes > maxLogBytes {
 		l.numOmitted++
-	default:
-		e.Parents, e.Past = slices.Clone(e.Parents), nil
-		l.edits = append(l.edits, e)
-		l.bytes += loggedEditBytes + len(e.Key) + len(e.delivery) + len(e.Base.Bytes) + len(e.Value.Bytes)
-		if e.previous != nil {
-			l.bytes += len(e.previous.Value)
-		}
+		return
+	}
+	e.Parents, e.Past = slices.Clone(e.Parents), nil
+	l.edits = append(l.edits, e)
+	l.bytes += loggedEditBytes + len(e.Key) + len(e.delivery) + len(e.Base.Bytes) + len(e.Value.Bytes)
+	if e.previous != nil {
+		l.bytes += len(e.previous.Value)
+	}
+	if e.sent != nil {
+		l.bytes += len(e.sent.Base.Bytes) + len(e.sent.Value.Bytes)
+		l.hasSent = true
 	}
 }
 

@@ -170,6 +170,7 @@ func (r *Replica) writeEdit(w *Write, old *entry, buf *[1]Version) (done Done, _
 	var isNoOp bool
 	done.Dot, isNoOp = r.isNoOpEdit(w, old, &d, kept)
 	if isNoOp {
+		r.logNoOp(w, old, &d)
 		return done, old.Object, nil
 	}
 	if d.NeedsTombstone {

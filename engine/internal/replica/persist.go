@@ -102,7 +102,7 @@ func (r *Replica) IsUnkept() bool {
 	t := &r.threeWay
 	areIDsDue := r.dirty != nil && t.isOn && t.edits.AreIDsDue()
 	hasDirtyEdits := t.edits.HasChanges() || t.receipts.HasChanges() || areIDsDue
-	return r.isStateDirty || len(r.dirty) > 0 || hasDirtyEdits
+	return r.isStateDirty || len(r.dirty) > 0 || hasDirtyEdits || t.log.hasSent
 }
 
 // Keep returns what has changed since the last call and clears the dirty set. changed is false if

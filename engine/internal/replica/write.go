@@ -91,7 +91,9 @@ type Write struct {
 	// absent. With the zero Instant, no key has expired.
 	Time Instant
 
-	delivery       string
+	delivery string
+	// sent is set by SetSent.
+	sent           *SentEdit
 	isAlwaysListed bool
 }
 

@@ -38,7 +38,8 @@ type savedPart struct {
 type savedEdit struct {
 	Head
 
-	Values packedValues `cbor:"15,keyasint"`
+	Values     packedValues  `cbor:"15,keyasint"`
+	SentValues *packedValues `cbor:"30,keyasint,omitempty"`
 }
 
 // IsFromBackup reports whether a restore has added the edit. The restored value contains it, under another dot.
@@ -175,11 +176,11 @@ func (k *keyHistory) firstPart(entries []placedEntry) (part savedPart, found boo
 		if e.entry.snapshot() != snapshot || size >= maxSavedBytes {
 			break
 		}
-		saved := savedEdit{Position: e.at, Details: e.entry.Details, Values: e.entry.Values}
+		saved := savedEdit{Position: e.at, Details: e.entry.Details, Values: e.entry.Values, SentValues: e.entry.SentValues}
 		saved.Actor, saved.Counter = [16]byte{}, 0
 		saved.Delivery = ""
 		part.Edits = append(part.Edits, saved)
-		size += len(saved.Values.First) + len(saved.Values.Second)
+		size += saved.Values.size() + saved.SentValues.size()
 	}
 	part.Snapshot, found = get[[]byte](k.b, k.table.ID.snapshotRow(k.key, snapshot))
 	return part, found
@@ -227,6 +228,7 @@ func (k *keyHistory) addSaved(part *savedPart, maxBytes int64) {
 	for _, saved := range part.Edits {
 		e := Edit{Head: saved.Head, Key: k.key}
 		k.b.fail(e.unpack(part.Snapshot, saved.Values))
+		k.b.fail(e.unpackSent(saved.SentValues))
 		k.add(e)
 		k.trim(maxBytes, e.Kind == Deleted)
 	}

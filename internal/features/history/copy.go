@@ -86,7 +86,7 @@ func (s *Service) copyFrom(ctx context.Context, m source.Member, t *Table) error
 		if log.Number == number {
 			return nil
 		}
-		if err := s.copyItems(ctx, m, t, log.Items); err != nil {
+		if err := s.copyItems(ctx, m, t, log); err != nil {
 			return err
 		}
 		if err := s.noteCopied(m, t, log); err != nil || !log.HasMore {
@@ -96,14 +96,14 @@ func (s *Service) copyFrom(ctx context.Context, m source.Member, t *Table) error
 	return errPostponed
 }
 
-func (s *Service) copyItems(ctx context.Context, m source.Member, t *Table, items []logItem) error {
-	wanted := s.lacking(t, items)
+func (s *Service) copyItems(ctx context.Context, m source.Member, t *Table, log response) error {
+	wanted := s.lacking(t, log.Items, log.Rebased)
 	if len(wanted) > 0 {
 		// Usually these edits have arrived too, and are on their way to the disk.
 		if _, err := s.engine.Table(ctx, t.Name); err != nil {
 			return fmt.Errorf("%w: %w", errPostponed, err)
 		}
-		wanted = s.lacking(t, wanted)
+		wanted = s.lacking(t, wanted, log.Rebased)
 	}
 	slices.SortStableFunc(wanted, func(a, b logItem) int { return bytes.Compare(a.Key, b.Key) }) // so that they travel as patches
 	for len(wanted) > 0 {
@@ -119,13 +119,14 @@ func (s *Service) copyItems(ctx context.Context, m source.Member, t *Table, item
 	return nil
 }
 
-// lacking returns the items whose entries this node would store.
-func (s *Service) lacking(t *Table, items []logItem) []logItem {
+// lacking returns the items whose entries this node would store or complete.
+func (s *Service) lacking(t *Table, items []logItem, rebased []ID) []logItem {
 	b := s.store.newBatch()
 	return slices.DeleteFunc(slices.Clone(items), func(it logItem) bool {
 		known, isKnown := get[attempt](b, t.ID.rowOfKey(idTag, string(it.Key), it.ID[:]))
 		isNews := !isKnown || attempt{Accepted: it.Accepted, LacksBase: it.LacksBase}.isBetter(known)
-		return it.ID == ID{} || !isNews
+		addsSent := slices.Contains(rebased, it.ID) && b.open(t, string(it.Key)).lacksSent(it.ID, it.Accepted)
+		return it.ID == ID{} || !isNews && !addsSent
 	})
 }
 

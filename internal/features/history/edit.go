@@ -97,6 +97,10 @@ type Details struct {
 	IsBulk bool `cbor:"25,keyasint,omitempty"`
 	// Delivery is a lost.Delivery as JSON. Only the node that has accepted the write of a device sets it.
 	Delivery string `cbor:"27,keyasint,omitempty"`
+	// Sent is set for a rebased write, and is never modified. Version 0.4.0 ignores it.
+	Sent *Sent `cbor:"28,keyasint,omitempty"`
+	// IsVoid is set by the store if such a write has changed nothing. Its entry is only for people, and no replay has it.
+	IsVoid bool `cbor:"29,keyasint,omitempty"`
 }
 
 // Head is an edit without its key and values.
@@ -121,6 +125,7 @@ func (d Details) HasBase() bool { return (d.Kind == Changed || d.Kind == Deleted
 func (d Details) HasValue() bool { return d.Kind != Deleted }
 
 func (h Head) public() kv.Edit {
+	h = h.asSent()
 	e := kv.Edit{ID: h.ID.String(), User: h.User, Device: h.Device, Time: h.Time.Time(), Places: append([]string{}, h.Places...)}
 	switch h.Kind {
 	case Changed:
@@ -143,7 +148,7 @@ func (h Head) public() kv.Edit {
 }
 
 func (h Head) attempt() attempt {
-	return attempt{Delay: h.Accepted - h.Time, Accepted: h.Accepted, LacksBase: h.LacksBase}
+	return attempt{Delay: h.Accepted - h.Time, Accepted: h.Accepted, LacksBase: h.LacksBase || h.IsVoid}
 }
 
 // attempt tells apart the entries that nodes may have for one ID, after a client has repeated its write.
@@ -151,7 +156,12 @@ type attempt struct {
 	_ struct{} `cbor:",toarray"`
 	// Delay is Accepted minus the time of the edit, and usually 0.
 	Accepted, Delay clock.Timestamp
-	LacksBase       bool
+	// LacksBase is also set for a void entry, which must not hide an attempt that has changed the key.
+	LacksBase bool
+}
+
+func (a attempt) position(id ID) Position {
+	return Position{Time: a.Accepted - a.Delay, Accepted: a.Accepted, ID: id}
 }
 
 // isBetter reports whether a replaces o. All nodes end with the first attempt that has its base.
@@ -168,6 +178,8 @@ type Edit struct {
 
 	Key         string
 	Base, Value []byte
+	// SentBase and SentValue belong to Sent.
+	SentBase, SentValue []byte
 	// Parents are the versions that a delete has seen. They are not stored.
 	Parents []clock.Dot
 	// Previous describes the version that has expired, or the one that a late edit has met. It may be nil, and is not stored.
@@ -178,7 +190,8 @@ type Edit struct {
 }
 
 func (e *Edit) revision() kv.Revision {
-	return kv.Revision{Edit: e.public(), Base: e.Base, Value: e.Value}
+	sent := e.asSent()
+	return kv.Revision{Edit: e.public(), Base: sent.Base, Value: sent.Value}
 }
 
 // Table says which entries of a table are kept at present.

@@ -144,7 +144,7 @@ func (k *keyHistory) isNewerShortening(last *Edit) bool {
 }
 
 func (k *keyHistory) hasEntryOf(e *Edit) bool {
-	return slices.ContainsFunc(k.items(), func(it *item) bool { return it.Dot() == e.Dot() })
+	return slices.ContainsFunc(k.items(), func(it *item) bool { return !it.IsVoid && it.Dot() == e.Dot() })
 }
 
 // mayHaveExpiredWithSiblings is for a key that expires while two people are typing. The entry of that delete has only the

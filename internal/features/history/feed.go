@@ -90,6 +90,9 @@ func (s *Service) nextPage(ctx context.Context, table, after string, limit int) 
 	if r.b.err != nil {
 		return kv.EditFeedPage{}, nil, fmt.Errorf("read the history: %w", r.b.err)
 	}
+	if err := s.fetchSent(ctx, t, r.edits); err != nil {
+		return kv.EditFeedPage{}, nil, err
+	}
 	edits, err := s.awaitArrival(ctx, t, r.edits)
 	if err != nil {
 		return kv.EditFeedPage{}, nil, err
@@ -225,7 +228,7 @@ func (r *feedRead) add(key string, id ID) {
 	}
 	k.history.markUndone(&e.Head, k.bulkUndos)
 	r.edits = append(r.edits, e)
-	r.bytes += int64(len(key) + len(e.Base) + len(e.Value))
+	r.bytes += int64(len(key) + e.size())
 }
 
 func (r *feedRead) open(key string) feedKey {

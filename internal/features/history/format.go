@@ -144,6 +144,8 @@ type summary struct {
 	HasBulkUndos bool        `cbor:"16,keyasint,omitempty"`
 	// HasGap says that there was no room for some edit, other than one from a backup.
 	HasGap bool `cbor:"17,keyasint,omitempty"`
+	// NumVoid counts those of the edits that are void.
+	NumVoid int64 `cbor:"18,keyasint,omitempty"`
 }
 
 // currentSnapshot describes the snapshot that a key's next entry may use.
@@ -163,6 +165,9 @@ func (s *summary) count(h *Head) {
 		s.Oldest, s.Creation = h.Accepted, h.Creation
 	}
 	s.Edits++
+	if h.IsVoid {
+		s.NumVoid++
+	}
 	s.Oldest = min(s.Oldest, h.Accepted)
 	s.Creation = min(s.Creation, h.Creation)
 	s.HasUndos = s.HasUndos || h.IsUndo
@@ -205,7 +210,8 @@ func (e *entryHead) snapshot() uint64 { return e.Number - e.SnapshotAge }
 type entry struct {
 	entryHead
 
-	Values packedValues `cbor:"15,keyasint"`
+	Values     packedValues  `cbor:"15,keyasint"`
+	SentValues *packedValues `cbor:"30,keyasint,omitempty"`
 }
 
 // logItem announces an entry or, with the zero ID, the expiry of a key. The last two fields of an entry's item
@@ -223,6 +229,14 @@ type logItem struct {
 type packedValues struct {
 	_             struct{} `cbor:",toarray"`
 	First, Second patch.Delta
+}
+
+// size returns 0 for nil.
+func (p *packedValues) size() int {
+	if p == nil {
+		return 0
+	}
+	return len(p.First) + len(p.Second)
 }
 
 func (e *Edit) firstValue() []byte {

@@ -51,10 +51,11 @@ func (r *replay) changesOfGroup(group []*Head) (*groupChanges, error) {
 	all := &groupChanges{byPlace: map[string][]int{}}
 	var run *Edit
 	for _, h := range group {
-		e, err := r.load(r.indexOf[h.ID])
-		switch {
-		case err != nil:
+		stored, err := r.read(h)
+		if err != nil {
 			return nil, err
+		}
+		switch e := stored.asSent(); {
 		case e.LacksBase:
 		case run != nil && bytes.Equal(run.Value, e.Base):
 			run.Value = e.Value

@@ -168,6 +168,8 @@ func (n *testNode) Origins(*Table) []uint64 { return n.w.origins }
 
 func (n *testNode) IsAhead(_ *Table, e *Edit) bool { return n.isAhead != nil && n.isAhead(e) }
 
+func (n *testNode) MayBeRebasedElsewhere(*Table, *Edit) bool { return false }
+
 func (n *testNode) Stamper(context.Context, *Table, *Edit) Stamper { return nil }
 
 func (n *testNode) IsAbsent(_ context.Context, _ *Table, key string) bool {
@@ -632,4 +634,52 @@ func TestSampleOfRowsOpens(t *testing.T) {
 	n.commit(expiry)
 	require.Equal(t, "app:ben", n.list("page", kv.HistoryQuery{})[0].User)
 	n.requireHas(created)
+}
+
+// rebased returns an edit as the node that has accepted it knows it.
+func rebased(e Edit, base, value string) Edit {
+	e.Sent, e.SentBase, e.SentValue = &Sent{}, []byte(base), []byte(value)
+	return e
+}
+
+func TestCopyingCompletesTheEntryOfARebasedWrite(t *testing.T) {
+	w := newWorld(t, 2)
+	a, b := w.nodes[0], w.nodes[1]
+	created, stored := w.edit("k", `{"n":5}`), w.edit("k", `{"n":6}`)
+	won, lost := rebased(stored, `{"n":1}`, `{"n":2}`), rebased(w.edit("k", `{"n":6}`), `{"m":1}`, `{"m":2}`)
+	a.commit(created, won, lost)
+	b.commit(created, stored)
+	b.requireHas(*won.asSent(), *lost.asSent())
+	b.maintain(noBound)
+	a.isDown = true
+	b.restart()
+	b.requireHas(*won.asSent(), *lost.asSent())
+	require.Equal(t, idsOf(created, won, lost), new(consumer).drain(b))
+	require.Equal(t, a.store.Info(w.table.ID), b.store.Info(w.table.ID))
+	require.ElementsMatch(t, []string{"/m", "/n"}, b.list("k", kv.HistoryQuery{Group: true})[0].Places)
+
+	// Another attempt at the write that has lost here has changed the key.
+	again := w.edit("k", `{"n":6,"m":2}`)
+	again.ID = lost.ID
+	b.commit(again)
+	b.requireHas(again)
+}
+
+func TestSampleOfRebasedWritesCanBeRead(t *testing.T) {
+	const path = "testdata/rebased.json"
+	w := newWorld(t, 2)
+	writer, n := w.nodes[0], w.nodes[1]
+	edits := []Edit{w.edit("k", "5"), rebased(w.edit("k", "6"), "1", "2"), rebased(w.edit("k", "6"), "3", "4")}
+	if _, err := os.Stat(path); err != nil && *rewrite {
+		writer.commit(edits...)
+		rows, err := json.Marshal(writer.rows)
+		require.NoError(t, err)
+		require.NoError(t, os.WriteFile(path, append(rows, '\n'), 0o644))
+	}
+	rows, err := os.ReadFile(path)
+	require.NoError(t, err)
+	require.NoError(t, json.Unmarshal(rows, &n.rows))
+	writer.isDown = true
+	n.requireHas(*edits[1].asSent(), *edits[2].asSent())
+	require.Len(t, emptyReplay(t.Context(), n.store.newBatch().open(&w.table, "k")).heads, 2)
 }

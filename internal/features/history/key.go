@@ -63,7 +63,7 @@ func (k *keyHistory) matching(digits string) (ids []ID) {
 
 func (k *keyHistory) positionOf(id ID) Position {
 	a, _ := k.attempt(id)
-	return Position{Time: a.Accepted - a.Delay, Accepted: a.Accepted, ID: id}
+	return a.position(id)
 }
 
 // head finds an edit that is not obsolete.
@@ -87,6 +87,7 @@ func (k *keyHistory) edit(id ID) (Edit, bool) {
 	}
 	e := Edit{Head: h, Key: k.key}
 	k.b.fail(e.unpack(source, stored.Values))
+	k.b.fail(e.unpackSent(stored.SentValues))
 	return e, k.b.err == nil
 }
 
@@ -113,12 +114,16 @@ func (k *keyHistory) add(e Edit) {
 	}
 	k.maybeAddPrevious(&e)
 	k.noteExpiryTime(&e)
-	if e.changesNothing() {
+	e.IsVoid = e.changesNothing()
+	if e.IsVoid && !e.hasSentChange() {
 		return
 	}
 	k.maybeForgetFutureExpiry(&e.Head)
 	known, isKnown := k.attempt(e.ID)
 	isNews := !isKnown || e.attempt().isBetter(known)
+	if !isNews && e.Sent != nil && !e.IsVoid && k.lacksSent(e.ID, e.Accepted) {
+		k.addSent(&e)
+	}
 	if !isNews || !k.keeps(&e.Head) {
 		return
 	}
@@ -133,7 +138,7 @@ func (k *keyHistory) add(e Edit) {
 	if k.Bytes == 0 {
 		k.Bytes = k.emptyBytes()
 	}
-	stored := entry{Details: e.Details, Number: k.log(logItem{ID: e.ID})}
+	stored := entry{Details: e.Details, Number: k.log(logItem{ID: e.ID}), SentValues: e.packSent()}
 	k.pack(&e, &stored)
 	k.b.put(k.row(idTag, e.ID[:]), e.attempt())
 	k.Bytes += k.b.put(k.row(entryTag, e.encode()), stored) + indexBytes + int64(len(k.key))
@@ -157,6 +162,7 @@ func (k *keyHistory) complete(e *Edit) {
 	if e.Kind == Changed && e.HasBase() && e.Places == nil {
 		e.Places = placesOf(e.Base, e.Value)
 	}
+	e.completeSent()
 	_, e.IsBulk = e.span(k.key)
 	// The record of a delete or a restore does not say that it is an undo.
 	if e.Kind != Changed && (e.IsBulk || k.has(e.ID.undone())) {
@@ -170,7 +176,7 @@ func (k *keyHistory) complete(e *Edit) {
 // maybeAddPrevious is for a document that is older than the history, and gets an end user's edit with an invented base.
 // No entry would have the value to go back to.
 func (k *keyHistory) maybeAddPrevious(e *Edit) {
-	if k.Edits == 0 && e.Previous != nil && caller.IsEndUser(e.User) {
+	if k.Edits == k.NumVoid && e.Previous != nil && caller.IsEndUser(e.User) {
 		previous := *e.Previous
 		previous.Accepted = e.Accepted - 1
 		previous.Expires, previous.ShortensLife = 0, false
@@ -185,7 +191,7 @@ func (k *keyHistory) emptyBytes() int64 { return summaryBytes + 2*int64(len(k.ke
 func (k *keyHistory) timeOfRead(parents []clock.Dot) (read clock.Timestamp) {
 	const numRecent = 256
 	k.b.each(k.row(entryTag, nil), numRecent, func(row, value []byte) {
-		if slices.Contains(parents, decode[entryHead](k.b, value).Dot()) {
+		if e := decode[entryHead](k.b, value); !e.IsVoid && slices.Contains(parents, e.Dot()) {
 			read = max(read, positionAtEnd(row).Accepted)
 		}
 	})

@@ -126,7 +126,8 @@ func (q *query) distinct(key string, edits []sentEdit) []Head {
 		isUndone := best.IsUndone || e.IsUndone
 		isUndo := best.IsUndo || e.IsUndo
 		bulkUndo := cmp.Or(best.BulkUndo, e.BulkUndo)
-		if !isKnown || e.attempt().isBetter(best.attempt()) {
+		addsSent := e.attempt() == best.attempt() && e.Sent != nil && best.Sent == nil
+		if !isKnown || addsSent || e.attempt().isBetter(best.attempt()) {
 			best = e.Head
 		}
 		best.IsUndo, best.IsUndone, best.BulkUndo = isUndo, isUndone, bulkUndo
@@ -232,6 +233,7 @@ func (s *Service) Trash(ctx context.Context, table string, asked kv.TrashQuery) 
 	}
 	page := kv.TrashPage{Missing: q.missing}
 	for _, d := range deletes {
+		d.Sent = nil // whatever its author has sent, it has deleted the key
 		page.Keys = append(page.Keys, kv.DeletedKey{Edit: d.public(), Key: string(d.Key)})
 	}
 	if end != nil {
@@ -308,7 +310,7 @@ func (q *query) edit(ctx context.Context, key, digits string) (*Edit, error) {
 	}
 	h := heads[0]
 	for _, a := range answers {
-		if !slices.ContainsFunc(a.Edits, func(e sentEdit) bool { return e.attempt() == h.attempt() }) {
+		if !slices.ContainsFunc(a.Edits, func(e sentEdit) bool { return e.attempt() == h.attempt() && (e.Sent != nil || h.Sent == nil) }) {
 			continue
 		}
 		edits, _, failure := q.service.fetch(ctx, a.from, q.table, []logItem{{Key: []byte(key), ID: h.ID}})

@@ -34,9 +34,9 @@ const (
 // replay computes a key's value without some of its edits.
 type replay struct {
 	k *keyHistory
-	// heads has all edits in the order of their acceptance.
-	heads   []*Head
-	indexOf map[ID]int
+	// heads has all edits in the order of their acceptance, except the void ones.
+	heads, void []*Head
+	indexOf     map[ID]int
 	// causeOfExpiry is the result of causesOfExpiries.
 	causeOfExpiry map[ID]*Head
 	// checkContext returns an error once the request has ended.
@@ -92,9 +92,14 @@ func emptyReplay(ctx context.Context, k *keyHistory) *replay {
 		reached: map[uint64]bool{}, seen: map[uint64]bool{},
 	}
 	all := k.items()
-	clearCurrentIfConcurrent(all)
+	clearCurrentIfConcurrent(withoutVoid(all))
 	for _, it := range all {
-		if k.keeps(&it.Head) {
+		switch {
+		case !k.keeps(&it.Head):
+			// It is obsolete.
+		case it.IsVoid:
+			r.void = append(r.void, &it.Head)
+		default:
 			r.indexOf[it.ID] = len(r.heads)
 			r.heads = append(r.heads, &it.Head)
 		}
@@ -126,7 +131,7 @@ func newReplay(ctx context.Context, k *keyHistory, asked kv.UndoQuery, group ID)
 	r.since = asked.Since.Truncate(time.Millisecond)
 	selected, hash := r.editsOf(asked.User), authorHash
 	if asked.Group != "" {
-		selected, hash = r.groupOf(group), deviceHash
+		selected, hash = slices.DeleteFunc(r.groupOf(group), func(h *Head) bool { return h.IsVoid }), deviceHash
 	}
 	if len(selected) == 0 {
 		return nil
@@ -183,7 +188,7 @@ func (r *replay) editsOf(user string) []*Head {
 // groupOf returns an edit, and the earlier ones that a listing joins with it.
 func (r *replay) groupOf(id ID) (group []*Head) {
 	bulkUndos, all := r.k.bulkUndos(), newRows(true)
-	newestFirst := slices.SortedFunc(slices.Values(r.heads), func(a, b *Head) int { return a.compare(b.Position) })
+	newestFirst := slices.SortedFunc(slices.Values(slices.Concat(r.heads, r.void)), func(a, b *Head) int { return a.compare(b.Position) })
 	at := slices.IndexFunc(newestFirst, func(h *Head) bool { return h.ID == id })
 	if at < 0 {
 		return nil
@@ -360,16 +365,19 @@ func (r *replay) hasSetExpiry(shown Shown) bool {
 	return r.span.has(&Head{Accepted: s.Accepted, User: s.User, Device: s.Device})
 }
 
-func (r *replay) load(i int) (*Edit, error) {
+func (r *replay) load(i int) (*Edit, error) { return r.read(r.heads[i]) }
+
+// read returns an edit with its values.
+func (r *replay) read(h *Head) (*Edit, error) {
 	if err := r.checkContext(); err != nil {
 		return nil, err
 	}
-	e, found := r.k.edit(r.heads[i].ID)
+	e, found := r.k.edit(h.ID)
 	if !found { // it has just been removed
 		return nil, cmp.Or(r.k.b.err, errBusy)
 	}
-	e.IsCurrent = r.heads[i].IsCurrent
-	r.bytesRead += len(e.Base) + len(e.Value)
+	e.IsCurrent = h.IsCurrent
+	r.bytesRead += e.size()
 	return &e, nil
 }
 

@@ -64,6 +64,8 @@ type response struct {
 	// IsRestored and HasGap are for opList, and come from the totals and the key's summary.
 	IsRestored bool `cbor:"9,keyasint,omitempty"`
 	HasGap     bool `cbor:"10,keyasint,omitempty"`
+	// Rebased has the IDs of the Items whose entries have Details.Sent.
+	Rebased []ID `cbor:"11,keyasint,omitempty"`
 
 	from source.Member
 }
@@ -73,8 +75,9 @@ type response struct {
 type sentEdit struct {
 	Head
 
-	Key    []byte        `cbor:"16,keyasint,omitempty"`
-	Values *packedValues `cbor:"17,keyasint,omitempty"`
+	Key        []byte        `cbor:"16,keyasint,omitempty"`
+	Values     *packedValues `cbor:"17,keyasint,omitempty"`
+	SentValues *packedValues `cbor:"30,keyasint,omitempty"`
 }
 
 // Serve answers the request of a member.
@@ -212,8 +215,13 @@ func (s *Service) answerLog(b *batch, t *Table, r request) response {
 		return !out.HasMore
 	})
 	for i, it := range out.Items {
-		if a, isEntry := get[attempt](b, t.ID.rowOfKey(idTag, string(it.Key), it.ID[:])); isEntry {
-			out.Items[i].Accepted, out.Items[i].LacksBase = a.Accepted, a.LacksBase
+		a, isEntry := get[attempt](b, t.ID.rowOfKey(idTag, string(it.Key), it.ID[:]))
+		if !isEntry {
+			continue
+		}
+		out.Items[i].Accepted, out.Items[i].LacksBase = a.Accepted, a.LacksBase
+		if e, _ := get[entryHead](b, t.ID.rowOfKey(entryTag, string(it.Key), a.position(it.ID).encode())); e.Sent != nil {
+			out.Rebased = append(out.Rebased, it.ID)
 		}
 	}
 	return out
@@ -229,9 +237,9 @@ func answerFetch(b *batch, t *Table, r request) (out response) {
 		out.Number++
 		if e, isKept := b.open(t, string(it.Key)).edit(it.ID); isKept {
 			values := &packedValues{First: patch.NewDelta(previous, e.firstValue()), Second: e.secondDelta()}
-			out.Edits = append(out.Edits, sentEdit{Head: e.Head, Key: it.Key, Values: values})
+			out.Edits = append(out.Edits, sentEdit{Head: e.Head, Key: it.Key, Values: values, SentValues: e.packSent()})
 			previous = e.firstValue()
-			size += len(e.Base) + len(e.Value)
+			size += e.size()
 		}
 	}
 	return out
@@ -251,6 +259,9 @@ func (s *Service) fetch(ctx context.Context, m source.Member, t *Table, items []
 	for _, sent := range answer.Edits {
 		e := Edit{Head: sent.Head, Key: string(sent.Key)}
 		if err := e.unpack(previous, *sent.Values); err != nil {
+			return nil, nil, err
+		}
+		if err := e.unpackSent(sent.SentValues); err != nil {
 			return nil, nil, err
 		}
 		edits, previous = append(edits, e), e.firstValue()

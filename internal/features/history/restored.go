@@ -44,9 +44,12 @@ func (s *Service) SinceRestore(ctx context.Context, table, key string, backup cl
 	deliveries := map[ID]string{}
 	for _, h := range heads {
 		isRestoredValue := h.LacksBase && h.Device == "" && h.Time <= backup // see maybeAddPrevious
-		if h.IsFromBackup() || isRestoredValue {
+		switch {
+		case h.IsVoid:
+			// It has not changed the key.
+		case h.IsFromBackup(), isRestoredValue:
 			newest = max(newest, h.Time)
-		} else {
+		default:
 			deliveries[h.ID] = cmp.Or(deliveries[h.ID], h.Delivery)
 		}
 	}

@@ -205,7 +205,7 @@ func (l *listing) join(r *row, h *Head) {
 	*newest.Group = kv.EditGroup{
 		Count: newest.Group.Count + 1, FirstID: h.ID.String(), FirstTime: h.Time.Time(), After: rest.String(), Interleaved: r.isInterleaved,
 	}
-	for _, place := range h.Places {
+	for _, place := range h.asSent().Places {
 		(*places)(&newest.Places).add(place)
 	}
 	l.lastListed = *h

@@ -49,6 +49,8 @@ type Engine interface {
 	IsAbsent(ctx context.Context, t *Table, key string) bool
 	// IsAhead reports whether the write of an edit has yet to arrive at this node.
 	IsAhead(t *Table, e *Edit) bool
+	// MayBeRebasedElsewhere reports whether another member may know an edit as its author has sent it.
+	MayBeRebasedElsewhere(t *Table, e *Edit) bool
 	// Origins tells a table from that of another cluster with the same TableID. It has one number for each of the clusters
 	// that have merged into this one, and at least one.
 	Origins(t *Table) []uint64

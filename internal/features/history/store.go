@@ -133,6 +133,7 @@ func (s *Store) Info(id TableID) kv.HistoryInfo {
 func (s *Store) add(b *batch, t *Table, edits []Edit) {
 	for _, e := range edits {
 		k := b.open(t, e.Key)
+		e.maybeDropSent(afterTrim(s.keyBytes))
 		if e.exceeds(afterTrim(s.keyBytes)) && !e.IsUndo { // it would push out all earlier entries, and then itself
 			k.HasGap = true
 			k.save()

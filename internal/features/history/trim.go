@@ -69,8 +69,9 @@ func (k *keyHistory) inOrderOfRemoval(isAbsent bool) []*item {
 	type series struct{ first, last *item }
 	byPerson := map[[2]string]series{}
 	ofTrash := inTrash
-	for i, it := range all {
-		it.priority = priorityAt(all, i)
+	changes := withoutVoid(all) // the others keep the lowest priority
+	for i, it := range changes {
+		it.priority = priorityAt(changes, i)
 		if it.priority == takesOver {
 			ofTrash = inTrashOfOthers
 		}
@@ -127,7 +128,10 @@ func (k *keyHistory) countFreedBytes(inOrder []*item) {
 
 // continues reports whether two edits are plain changes that one person has made at about the same time.
 func (h Head) continues(o *Head) bool {
-	isPlain := func(h *Head) bool { return h.Kind == Changed && !h.IsUndo && !h.IsUndone && !h.ID.isMarked() }
+	isPlain := func(h *Head) bool {
+		isChange := h.Kind == Changed && h.asSent().Kind == Changed
+		return isChange && !h.IsUndo && !h.IsUndone && !h.ID.isMarked()
+	}
 	isSamePerson := h.User == o.User && h.Device == o.Device
 	isSoon := h.Time.Time().Sub(o.Time.Time()).Abs() <= maxPause
 	areBothPlain := isPlain(&h) && isPlain(o)
@@ -192,6 +196,9 @@ func (k *keyHistory) evict(inOrder []*item, toFree classBytes, classOf func(*ite
 		}
 		toFree[classOf(it)] -= it.freedBytes
 		k.noteDropped(it)
+		if it.IsVoid {
+			return true // no replay needs it
+		}
 		k.HasGap = k.HasGap || !it.IsFromBackup()
 		if it.IsUndo || it.Kind == Created {
 			k.Evicted = max(k.Evicted, it.Accepted)

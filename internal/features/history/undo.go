@@ -149,6 +149,8 @@ func (q *query) checkUndo(ctx context.Context, e *Edit) error {
 	switch {
 	case err != nil:
 		return err
+	case e.IsVoid:
+		return e.Refuse(hasLostWhole)
 	case len(undos) > 0 && undos[0].BulkUndo != ID{} && e.BulkUndo == ID{}:
 		return e.Refuse("it has been undone and redone before: undo its group instead")
 	case len(undos) > 0:

@@ -74,7 +74,7 @@ func (s *Service) withVersion(ctx context.Context, table, key string, asked kv.V
 		return err
 	}
 	_, err = u.rewrite(ctx, key, func(r *replay) (*Undo, error) {
-		if _, isKept := r.indexOf[e.ID]; !isKept {
+		if _, isKept := r.indexOf[e.ID]; !isKept && !e.IsVoid {
 			return nil, e.Refuse(isIncomplete)
 		}
 		undo := &Undo{Edit: e, ID: wentBack.newID(nil, rand.Text()), Role: FromHistory, Needs: r.latestHeads()}
