@@ -62,6 +62,8 @@ type OverlapReport struct {
 	Text bool `json:"text,omitempty"`
 	// Cut says that the report has no values, because one is binary or above 256 KiB.
 	Cut bool `json:"cut,omitempty"`
+	// Shape is that of the place and the values, if the table's plugin had one at the time of the merge.
+	Shape int `json:"shape,omitempty"`
 	// Conflict is the ID of the entry in the journal of conflicts, which has the whole values.
 	Conflict string `json:"conflict"`
 }

@@ -29,6 +29,7 @@ import { bytesField, dataField } from "./encoding.js";
  * @property {OverlapSide} winner
  * @property {boolean} [text] The key's value is not JSON, and the report has its lines as strings.
  * @property {boolean} [cut] The report has no values, because one is binary or above 256 KiB.
+ * @property {number} [shape] That of `place` and the values, if the table's plugin had one at the time of the merge.
  * @property {string} conflict The ID of the entry in the journal of conflicts.
  */
 
@@ -55,11 +56,11 @@ function decodeSide({ moved_to: movedTo, ...side }) {
 }
 
 /** @param {LostEdit} report */
-export function encodeLostEdit({ table, key, place, repeatedId, outcome, base, loser, winner, text, cut }) {
+export function encodeLostEdit({ table, key, place, repeatedId, outcome, base, loser, winner, text, cut, shape }) {
   if (!loser || !winner) throw new TypeError("pass a report from client.overlaps(), not an entry's overlap");
   const encodeSide = (/** @type {OverlapSide} */ { movedTo, ...side }) => ({ ...side, moved_to: movedTo });
   const sides = { loser: encodeSide(loser), winner: encodeSide(winner) };
-  return { table, ...dataField("key", key), place, repeated_id: repeatedId, outcome, base, ...sides, text, cut };
+  return { table, ...dataField("key", key), place, repeated_id: repeatedId, outcome, base, ...sides, text, cut, shape };
 }
 
 /** @param {Pick<OverlapReport, "id" | "order">[]} reports */

@@ -3552,6 +3552,7 @@ components:
               key_base64: {type: string, format: byte}
               place: {type: array, items: {}, description: 'A path such as ["cards",{"id":"c7"},"due"], or the number of a line'}
               repeated_id: {type: boolean, description: Another element of the document has the last ID of the place too}
+              shape: {type: integer, description: "The shape of the place and the values, if the table's plugin had one at the time of the merge"}
               pointer: {type: string, description: "The place as a JSON Pointer or a line number, at the time of the merge"}
               outcome: {type: string, enum: [lost, won, merged], description: "With merged, the result differs from both sides, and the winner is the newer"}
               base: {description: What both had read there}
