@@ -42,6 +42,21 @@ func (p Place) Insert(document, value, former []byte) (_ []byte, ok bool) {
 	})
 }
 
+// EmptyDocument returns the smallest document in which the place can be set. The place must have no index.
+func (p Place) EmptyDocument() (document []byte) {
+	for i, s := range p {
+		container := []byte("{}")
+		if !s.isMember() {
+			container = []byte("[]")
+		}
+		if p[:i].endsWithID() {
+			container, _ = Place{{name: p[i-1].name}}.Set([]byte("{}"), []byte(p[i-1].id)) // a member needs only an object
+		}
+		document, _ = p[:i].Set(document, container) // the previous round has added its parent
+	}
+	return document
+}
+
 func (s step) positionAmong(siblings, former []child) int {
 	at := s.find(former)
 	if at < 0 {

@@ -75,10 +75,10 @@ func isMergeable(document []byte) bool {
 // WithShape sets the member "shape" of an object, which it adds at the end if necessary. It changes no other byte, and
 // returns any other value itself.
 func WithShape(value []byte, shape int) []byte {
-	member, isObject := findShape(value)
-	if found, isWhole := numberOf(member); !isObject || isWhole && found == float64(shape) {
+	if IsOfShape(value, shape) {
 		return value
 	}
+	member, _ := findShape(value)
 	number := strconv.AppendInt(nil, int64(shape), 10)
 	if member != nil {
 		start := cap(value) - cap(member)
@@ -90,6 +90,13 @@ func WithShape(value []byte, shape int) []byte {
 		name = name[1:]
 	}
 	return slices.Concat(members, []byte(name), number, value[len(members):])
+}
+
+// IsOfShape reports whether a value is of a shape. One that is no object is of all.
+func IsOfShape(value []byte, shape int) bool {
+	member, isObject := findShape(value)
+	found, isWhole := numberOf(member)
+	return !isObject || isWhole && found == float64(shape)
 }
 
 // findShape returns the part of an object that is the value of its last member "shape", or nil.
