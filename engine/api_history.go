@@ -96,6 +96,14 @@ func (s historySource) Read(ctx context.Context, h *history.Table, key string) h
 	return history.Value{Bytes: shown.Value, Exists: shown.Exists()}
 }
 
+func (s historySource) Shape(ctx context.Context, h *history.Table, key string) (history.Shape, error) {
+	t, err := s.e.shared.store.table(h.Name)
+	if err != nil {
+		return history.Shape{}, err
+	}
+	return s.e.shared.shapeForHistory(ctx, t, key)
+}
+
 func (s historySource) State(h *history.Table) history.State {
 	sh := s.e.shared
 	t, err := sh.store.table(h.Name)
@@ -204,8 +212,12 @@ func (sh *sharedState) isOfForgottenActor(edit *history.Head) bool {
 // undo writes the result of an undo, as an edit of what this node shows.
 func (e *Engine) undo(ctx context.Context, t *table, u *history.Undo) (acked int, _ error) {
 	edit := u.Edit
+	shape, err := e.shared.shapeForHistory(ctx, t, edit.Key)
+	if err != nil {
+		return 0, err
+	}
 	shown := e.read(ctx, t, edit.Key)
-	now := history.Shown{Bytes: shown.Value, Exists: shown.Exists(), Expires: shown.Expires}
+	now := history.Shown{Bytes: shape.Of(shown.Value), Exists: shown.Exists(), Shape: shape, Expires: shown.Expires}
 	if len(shown.Siblings) > 1 && !isDecided(shown) {
 		now.Conflict = shown.State
 	}

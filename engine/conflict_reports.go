@@ -113,6 +113,7 @@ func (r *reporter) rowsOf(c *overlap.Contest, writers [][]reports.Writer) []repo
 	if end := replica.ExpiryOf(r.siblings); !end.IsNever() {
 		from.Expires = end.UnixMilli()
 	}
+	from.Shape = shapeOfLoaded(r.loaded)
 	from.Created = int64(j.shared.creationOfRead(j.t, j.key, r.siblings))
 	return reports.RowsOf(from, newest.Time(), c, writers)
 }

@@ -6,13 +6,16 @@ package engine
 // a plugin cannot merge the documents of a higher shape than its own, and one without a shape merges them wrongly.
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/kvnode/kvnode/engine/internal/catalogue"
 	"github.com/kvnode/kvnode/internal/base/format/jsonchanges"
 	"github.com/kvnode/kvnode/internal/base/reword"
+	"github.com/kvnode/kvnode/internal/features/history"
 	"github.com/kvnode/kvnode/internal/model/textruns"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -22,7 +25,7 @@ type ShapeHandler interface {
 	// Shape returns 0 if it upgrades none.
 	Shape() int
 	// Upgrade returns a value in that shape, or the value itself if it cannot be upgraded.
-	Upgrade(ctx context.Context, key string, value []byte) []byte
+	Upgrade(ctx context.Context, key string, value []byte) (_ []byte, fuel uint64)
 }
 
 func shapeOfLoaded(loaded LoadedHandler) int {
@@ -37,9 +40,39 @@ func shapeOfLoaded(loaded LoadedHandler) int {
 func upgradeValues(ctx context.Context, loaded LoadedHandler, key string, values ...*[]byte) {
 	if h, ok := loaded.(ShapeHandler); ok {
 		for _, value := range values {
-			*value = h.Upgrade(ctx, key, *value)
+			*value, _ = h.Upgrade(ctx, key, *value)
 		}
 	}
+}
+
+// shapeForHistory upgrades the values of a key at the expense of an end user. A value stays as it is if the request has ended.
+func (sh *sharedState) shapeForHistory(ctx context.Context, t *table, key string) (history.Shape, error) {
+	record, hasHandler := sh.store.handler(t)
+	if !hasHandler || !sh.loader.sectionsOf(record.SHA256).hasShape {
+		return history.Shape{}, nil
+	}
+	loaded, err := sh.loader.load(ctx, record)
+	handler, hasShape := loaded.(ShapeHandler)
+	if err != nil || !hasShape {
+		return history.Shape{}, err
+	}
+	checker := sh.checkerOf(ctx, t)
+	var last, upgraded []byte // the base of an edit is usually the value of the one before
+	upgrade := func(value []byte) []byte {
+		if bytes.Equal(value, last) {
+			return upgraded
+		}
+		endTurn, err := checker.takeTurn(ctx)
+		if err != nil {
+			return value
+		}
+		defer endTurn()
+		result, fuel := handler.Upgrade(ctx, key, value)
+		checker.charge(time.Duration(fuel / fuelPerNanosecond))
+		last, upgraded = value, result
+		return result
+	}
+	return history.Shape{Number: handler.Shape(), Upgrade: upgrade}, nil
 }
 
 // checkShapeSupport refuses a module with a shape while some member could not load it.

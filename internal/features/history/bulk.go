@@ -281,7 +281,7 @@ func (u *bulk) rewrite(ctx context.Context, key string, plan func(*replay) (*Und
 			if err := u.checkUnchanged(ctx, k); err != nil {
 				return nil, err
 			}
-			r.handler, r.keyExists = handler, shown.Exists
+			r.use(shown, handler)
 			r.stamper = u.service.engine.Stamper(ctx, u.table, r.newest)
 			return decide(shown, handler)
 		}

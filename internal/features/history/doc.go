@@ -37,5 +37,5 @@
 //
 // Replays also give the version of a key at an edit (version.go), and the value that a removal has won against (removed.go,
 // restore_edit.go). The IDs of the writes that save those say what they are (marked_id.go), and nodes take turns in making them
-// (key_lock.go).
+// (key_lock.go). All of these first upgrade their values to the shape of the table's plugin (shape.go, restore_shape.go).
 package history

@@ -162,6 +162,8 @@ func (n *testNode) ThreeWayTable(context.Context, string) (*Table, bool, error) 
 
 func (n *testNode) Read(context.Context, *Table, string) Value { return Value{} }
 
+func (n *testNode) Shape(context.Context, *Table, string) (Shape, error) { return Shape{}, nil }
+
 func (n *testNode) Done() <-chan struct{} { return n.done }
 
 func (n *testNode) Origins(*Table) []uint64 { return n.w.origins }

@@ -161,6 +161,8 @@ func (r *replay) findRemoval(place jsonplace.Place, loserAt int) (start int, fou
 
 func (r *replay) addToRemoved(found *removedValue, e placeEdit) error {
 	switch {
+	case !r.shape.fits(e.Base, e.Value):
+		return r.shape.errUnfit(r.newest)
 	case found.value == nil && e.before != nil:
 		found.begin(e.Base, e.inBase)
 	case e.adds() && len(found.removedValues) == 0:

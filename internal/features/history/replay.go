@@ -65,6 +65,7 @@ type replay struct {
 	isRepeated bool
 
 	handler Handler
+	shape   Shape
 	// stamper is nil if the table has no field stamps.
 	stamper Stamper
 	changes map[*Head]*editChanges
@@ -279,7 +280,7 @@ func (r *replay) decide(shown Shown, handler Handler) (*Result, error) {
 
 // run returns the key's value without the dropped edits, and whether that is what readers get already.
 func (r *replay) run(shown Shown, handler Handler) (_ *Result, isUnchanged bool, _ error) {
-	r.handler, r.keyExists = handler, shown.Exists
+	r.use(shown, handler)
 	if err := r.checkComplete(); err != nil {
 		return nil, false, err
 	}
@@ -302,6 +303,12 @@ func (r *replay) run(shown Shown, handler Handler) (_ *Result, isUnchanged bool,
 		return &Result{Value: shown.Value}, true, nil
 	}
 	return &Result{r.value, resetsExpiry}, false, nil
+}
+
+// use gives the replay what it needs of the engine.
+func (r *replay) use(shown Shown, handler Handler) {
+	r.handler, r.shape = handler, shown.Shape
+	r.keyExists = shown.Exists
 }
 
 // checkComplete refuses a replay for which the entries are not enough.
@@ -365,9 +372,16 @@ func (r *replay) hasSetExpiry(shown Shown) bool {
 	return r.span.has(&Head{Accepted: s.Accepted, User: s.User, Device: s.Device})
 }
 
-func (r *replay) load(i int) (*Edit, error) { return r.read(r.heads[i]) }
+// load returns the edit at an index, in the plugin's shape.
+func (r *replay) load(i int) (*Edit, error) {
+	e, err := r.read(r.heads[i])
+	if err == nil {
+		r.shape.upgrade(e)
+	}
+	return e, err
+}
 
-// read returns an edit with its values.
+// read returns an edit as it is stored.
 func (r *replay) read(h *Head) (*Edit, error) {
 	if err := r.checkContext(); err != nil {
 		return nil, err

@@ -174,9 +174,20 @@ type editChanges struct {
 	stamps *fieldstamp.List
 }
 
+// wholeHead returns a head with its places in the plugin's shape. Those of r.heads lack them.
+func (r *replay) wholeHead(h *Head) Head {
+	if at, isKept := r.indexOf[h.ID]; isKept && r.shape.Number > 0 {
+		if e, err := r.load(at); err == nil {
+			return e.Head
+		}
+	}
+	whole, _ := r.k.head(h.ID)
+	return whole
+}
+
 func (r *replay) changesOf(h *Head) *editChanges {
 	if r.changes[h] == nil {
-		whole, _ := r.k.head(h.ID) // r.heads lack the places
+		whole := r.wholeHead(h)
 		r.changes[h] = &editChanges{places: whole.Places, joinedPlaces: strings.Join(whole.Places, "\x00")}
 	}
 	return r.changes[h]

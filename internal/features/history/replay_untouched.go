@@ -31,6 +31,9 @@ func (r *replay) keepUntouched(shown Shown, before Value) error {
 	if err != nil || r.span.isCorrection || shown.Conflict != "" || !json.Valid(actual.Bytes) || !json.Valid(r.value.Bytes) {
 		return err
 	}
+	if !r.shape.fits(actual.Bytes, r.value.Bytes) {
+		return nil // one cannot be upgraded, so their fields do not correspond
+	}
 	fields, err := r.withoutTouched(r.differingFields(actual), heads)
 	if err != nil {
 		return err

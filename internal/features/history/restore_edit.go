@@ -31,6 +31,8 @@ type editRestore struct {
 	// id is that of a write which has only the loser's change.
 	id    ID
 	known knowledge
+	// shape is the plugin's, to which upgradeReport brings the places and values.
+	shape Shape
 	// hasWritten says that a write has been decided, which the engine drops if it knows its ID.
 	hasWritten bool
 }
@@ -63,6 +65,12 @@ func (s *Service) RestoreEdit(ctx context.Context, report kv.OverlapReport) (cha
 	}
 	defer unlock()
 	before := s.engine.Read(ctx, t, x.Key)
+	if x.shape, err = s.engine.Shape(ctx, t, x.Key); err != nil {
+		return false, err
+	}
+	if err := x.upgradeReport(ctx, s.store.newBatch().open(t, x.Key), before); err != nil {
+		return false, err
+	}
 	if hasHistory && x.Winner.Removed && !x.place.EndsWithIndex() {
 		err = x.restoreByReplay(ctx, s, t)
 	}
@@ -122,6 +130,17 @@ func (x *editRestore) check() error {
 	return nil
 }
 
+// checkShown refuses a value into which no part of the report can be put.
+func (x *editRestore) checkShown(shown Shown) error {
+	if shown.Shape.Number != x.shape.Number {
+		return x.asEdit().Refuse("a change of shape has just been activated: try again")
+	}
+	if len(x.place) > 0 && shown.Conflict == "" && !x.shape.fits(shown.Bytes) {
+		return x.shape.errUnfit(x.asEdit())
+	}
+	return x.asEdit().checkResolved(shown)
+}
+
 func (x *editRestore) asEdit() *Edit {
 	return &Edit{Key: x.Key, action: "restore the edit of"}
 }
@@ -149,7 +168,7 @@ func (x *editRestore) restoreByReplay(ctx context.Context, s *Service, t *Table)
 
 // decideByReplay also chooses the ID and the role of the write.
 func (x *editRestore) decideByReplay(r *replay, undo *Undo, shown Shown) (*Result, error) {
-	if err := undo.Edit.checkResolved(shown); err != nil {
+	if err := x.checkShown(shown); err != nil {
 		return nil, err
 	}
 	found, err := r.findRemoved(x.place, &x.Loser)

@@ -18,7 +18,7 @@ const (
 )
 
 func (x *editRestore) decideFromReport(shown Shown, handler Handler) (*Result, error) {
-	if err := x.asEdit().checkResolved(shown); err != nil {
+	if err := x.checkShown(shown); err != nil {
 		return nil, err
 	}
 	restored, err := x.applyTo(shown.Value, handler)

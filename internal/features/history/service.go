@@ -43,6 +43,8 @@ type Engine interface {
 	ThreeWayTable(ctx context.Context, name string) (_ *Table, hasHistory bool, _ error)
 	// Read returns what readers get for a key.
 	Read(ctx context.Context, t *Table, key string) Value
+	// Shape returns that of the table's plugin. It may be used until ctx is done.
+	Shape(ctx context.Context, t *Table, key string) (Shape, error)
 	// State describes a table.
 	State(t *Table) State
 	// IsAbsent reports whether readers find no value for a key.

@@ -63,8 +63,8 @@ func (r *replay) sharedEdits() (shared []*Head) {
 // placesBeyond returns those of some places that none of the edits can have changed.
 func (r *replay) placesBeyond(changed []string, edits map[ID]*Head) []string {
 	beyond := slices.Clone(changed)
-	for id := range edits {
-		h, _ := r.k.head(id) // r.heads lack the places
+	for _, edit := range edits {
+		h := r.wholeHead(edit)
 		if mayOmitPlaces := h.Kind != Changed || h.LacksBase || len(h.Places) == maxPlaces; mayOmitPlaces {
 			return nil
 		}

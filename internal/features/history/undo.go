@@ -47,10 +47,11 @@ type Undo struct {
 
 type decision func(Shown, Handler) (*Result, error)
 
-// Shown is what readers get for a key.
+// Shown is what readers get for a key, upgraded to Shape.
 type Shown struct {
 	Value
 
+	Shape   Shape
 	Expires time.Time
 	// Conflict is set if the key has siblings that are not merged.
 	Conflict kv.State
@@ -97,8 +98,16 @@ func (s *Service) Undo(ctx context.Context, table, key, id string) (kv.Undone, e
 }
 
 func (s *Service) writeUndo(ctx context.Context, t *Table, e *Edit) (acked int, _ error) {
+	shape, err := s.engine.Shape(ctx, t, e.Key)
+	if err != nil {
+		return 0, err
+	}
+	isUpgraded := shape.upgrade(e)
 	if s.needsReplay(ctx, t, e) {
 		return s.undoByReplay(ctx, t, e)
+	}
+	if isConversion := isUpgraded && e.base().isEquivalent(e.value()); isConversion && !e.ShortensLife {
+		return 0, e.Refuse(fmt.Sprintf("it has only converted the document to the shape %d, and a change of shape is no change", shape.Number))
 	}
 	if t.RemovalsWin {
 		if acked, hasRemoved, err := s.undoRemoving(ctx, t, e); hasRemoved {

@@ -66,6 +66,9 @@ func (r *replay) withUnseenEdits(e *Edit, places []jsonplace.Place, shown Shown)
 	if len(places) > maxRemovedPlaces {
 		return nil, e.Refuse("it has removed too many values that others may have edited: go back to an earlier version instead")
 	}
+	if !r.shape.fits(e.Base) {
+		return nil, r.shape.errUnfit(e)
+	}
 	completed := *e
 	for _, place := range places {
 		if _, value := follow(place, shown.Value); value != nil {

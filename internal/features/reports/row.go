@@ -72,6 +72,8 @@ type Source struct {
 	IsInMemory bool `cbor:"6,keyasint,omitempty"`
 	// Expires is when the key was due to expire, or 0.
 	Expires int64 `cbor:"7,keyasint,omitempty"`
+	// Shape is that of the plugin, to which the merge has upgraded its values, or 0.
+	Shape int `cbor:"8,keyasint,omitempty"`
 }
 
 // Side is a kv.OverlapSide.
@@ -228,7 +230,8 @@ func (r *Row) outranks(o *Row) bool {
 // Ben has removed, and then writes in it. With the base of her second edit, she could restore only the text.
 func (r *Report) continuing(earlier *Report) *Report {
 	areLost := r != nil && earlier != nil && r.Outcome == kv.OverlapLost && earlier.Outcome == kv.OverlapLost
-	if !areLost || r.IsCut || earlier.IsCut || earlier.Since >= r.Since || !bytes.Equal(r.Base, earlier.Loser.Value) {
+	areComparable := areLost && !r.IsCut && !earlier.IsCut && r.Shape == earlier.Shape
+	if !areComparable || earlier.Since >= r.Since || !bytes.Equal(r.Base, earlier.Loser.Value) {
 		return r
 	}
 	joined := *r
@@ -256,7 +259,7 @@ func (r *Row) Public() kv.OverlapReport {
 	return kv.OverlapReport{
 		ID: r.ID, Order: r.Order, Table: p.Table, Key: string(p.Key), Place: p.Place, Pointer: p.Pointer, Outcome: p.Outcome,
 		Base: p.Base, Loser: p.Loser.public(), Winner: p.Winner.public(), Text: p.IsText, Cut: p.IsCut, Conflict: p.Conflict,
-		RepeatedID: p.HasRepeatedID,
+		RepeatedID: p.HasRepeatedID, Shape: p.Shape,
 	}
 }
 

@@ -16,12 +16,12 @@ var (
 func (h handler) Shape() int { return h.module.Info().Shape }
 
 // Upgrade implements engine.ShapeHandler.
-func (h handler) Upgrade(ctx context.Context, key string, value []byte) []byte {
+func (h handler) Upgrade(ctx context.Context, key string, value []byte) (_ []byte, fuel uint64) {
 	upgraded, err := h.module.Upgrade(ctx, []byte(key), h.config, value)
 	if err != nil || upgraded.Failure != "" {
-		return value
+		return value, upgraded.Fuel
 	}
-	return upgraded.Values[0]
+	return upgraded.Values[0], upgraded.Fuel
 }
 
 // CheckShape implements engine.ShapeChecker.
