@@ -78,15 +78,17 @@ func (s *Service) isComplete(t *Table) bool {
 // copyFrom follows a member's log to its end.
 func (s *Service) copyFrom(ctx context.Context, m source.Member, t *Table) error {
 	for s.engine.State(t).HasRoom {
-		number := s.store.loadTotals(s.store.newBatch(), t.ID).Copied[m.Name]
+		sums := s.store.loadTotals(s.store.newBatch(), t.ID)
+		number := sums.Copied[m.Name]
 		log, err := s.call(ctx, m, t, request{Op: opLog, Number: number, Limit: kv.MaxHistoryLimit})
 		if err != nil {
 			return fmt.Errorf("%w: %w", errPostponed, err)
 		}
-		if log.Number == number {
+		hasNewDrop := log.Dropped.Number > number && log.Dropped != sums.Missed[m.Name]
+		if log.Number == number && !hasNewDrop {
 			return nil
 		}
-		if err := s.copyItems(ctx, m, t, log); err != nil {
+		if err := s.copyItems(ctx, m, t, &log); err != nil {
 			return err
 		}
 		if err := s.noteCopied(m, t, log); err != nil || !log.HasMore {
@@ -96,7 +98,8 @@ func (s *Service) copyFrom(ctx context.Context, m source.Member, t *Table) error
 	return errPostponed
 }
 
-func (s *Service) copyItems(ctx context.Context, m source.Member, t *Table, log response) error {
+// copyItems updates log.Dropped if some of the entries are gone by the time that they are fetched.
+func (s *Service) copyItems(ctx context.Context, m source.Member, t *Table, log *response) error {
 	wanted := s.lacking(t, log.Items, log.Rebased)
 	if len(wanted) > 0 {
 		// Usually these edits have arrived too, and are on their way to the disk.
@@ -106,6 +109,7 @@ func (s *Service) copyItems(ctx context.Context, m source.Member, t *Table, log 
 		wanted = s.lacking(t, wanted, log.Rebased)
 	}
 	slices.SortStableFunc(wanted, func(a, b logItem) int { return bytes.Compare(a.Key, b.Key) }) // so that they travel as patches
+	numLacking := len(wanted)
 	for len(wanted) > 0 {
 		edits, left, err := s.fetch(ctx, m, t, wanted)
 		if err != nil || !s.engine.State(t).HasRoom {
@@ -115,7 +119,16 @@ func (s *Service) copyItems(ctx context.Context, m source.Member, t *Table, log 
 			return err
 		}
 		wanted = left
+		numLacking -= len(edits)
 	}
+	if numLacking == 0 {
+		return nil
+	}
+	later, err := s.call(ctx, m, t, request{Op: opLog, Number: log.Number})
+	if err != nil {
+		return fmt.Errorf("%w: %w", errPostponed, err)
+	}
+	log.Dropped = later.Dropped
 	return nil
 }
 
@@ -141,11 +154,17 @@ func (s *Service) noteCopied(from source.Member, t *Table, log response) error {
 				k.save()
 			}
 		}
-		copied := map[string]uint64{}
+		sums, copied, missed := b.totals[t.ID], map[string]uint64{}, map[string]logPosition{}
 		for _, m := range members { // which leaves out the forgotten ones
-			copied[m.Name] = b.totals[t.ID].Copied[m.Name]
+			copied[m.Name] = sums.Copied[m.Name]
+			if drop, hasMissed := sums.Missed[m.Name]; hasMissed {
+				missed[m.Name] = drop
+			}
+		}
+		if log.Dropped.Number > copied[from.Name] {
+			missed[from.Name] = log.Dropped
 		}
 		copied[from.Name] = log.Number
-		b.totals[t.ID].Copied = copied
+		sums.Copied, sums.Missed = copied, missed
 	})
 }

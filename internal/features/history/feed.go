@@ -14,7 +14,8 @@ package history
 // A member that loses its disk starts a new log. Numbers follow the time, so all of that log comes after the consumer's number.
 //
 // An entry may be dropped for its age or for lack of room before the consumer has read it. The totals have the highest such
-// number, from which a page infers a gap. Erased and expired entries cause none: they are meant to be gone.
+// number, from which a page infers a gap. Erased and expired entries cause none: they are meant to be gone. A member may
+// also drop an entry before this node has copied it. That is a gap unless the consumer's number for that member is beyond it.
 
 import (
 	"context"
@@ -257,6 +258,10 @@ func (r *feedRead) finish(members []string) {
 	logs := map[uint64]logPosition{}
 	for _, name := range members {
 		p := r.cursor.Logs[hashOfName(name)]
+		if missed := r.before.Missed[name]; missed.Number > p.Number && missed.DropVersion > p.DropVersion {
+			r.hasGap = r.hasGap || !r.isFirst
+			p.DropVersion = missed.DropVersion
+		}
 		if hasAllCopied {
 			p.Number = max(p.Number, r.before.Copied[name])
 		}

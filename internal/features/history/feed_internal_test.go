@@ -483,3 +483,29 @@ func (w *world) disturb(n *testNode) {
 		w.addNode()
 	}
 }
+
+func TestEditThatAMemberHasEvictedBeforeItWasCopiedIsAGap(t *testing.T) {
+	w := newWorld(t, 2)
+	a, b, c := w.nodes[0], w.nodes[1], consumer{}
+	w.write("k", 2, a, b)
+	a.maintain(noBound)
+	c.drain(a)
+	b.store.keyBytes = 4000
+	written := w.write("k", 50, b)
+	a.maintain(noBound)
+	require.Less(t, len(c.drain(a)), len(written))
+	require.Equal(t, 1, c.numGaps)
+
+	// It is reported once, and not to a later consumer. Evicting what has been copied causes none.
+	a.restart()
+	a.maintain(noBound)
+	late := consumer{}
+	late.drain(a)
+	for i := range 20 {
+		b.commit(w.edit("k", strconv.Itoa(i)))
+		a.maintain(noBound)
+		require.Len(t, c.drain(a), 1)
+		require.Len(t, late.drain(a), 1)
+	}
+	require.Equal(t, [2]int{1, 0}, [2]int{c.numGaps, late.numGaps})
+}

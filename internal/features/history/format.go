@@ -115,6 +115,9 @@ type totals struct {
 	DropVersion uint64 `cbor:"9,keyasint,omitempty"`
 	// NumReplaced counts the entries that a better attempt has replaced.
 	NumReplaced uint64 `cbor:"10,keyasint,omitempty"`
+	// Missed has LastDropped and DropVersion of each member, from when it had last dropped an entry that this node had not copied.
+	// The map is replaced, never modified.
+	Missed map[string]logPosition `cbor:"11,keyasint,omitempty"`
 }
 
 // summary describes the history of one key.

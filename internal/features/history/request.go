@@ -66,6 +66,8 @@ type response struct {
 	HasGap     bool `cbor:"10,keyasint,omitempty"`
 	// Rebased has the IDs of the Items whose entries have Details.Sent.
 	Rebased []ID `cbor:"11,keyasint,omitempty"`
+	// Dropped is for opLog, and has LastDropped and DropVersion of the totals.
+	Dropped logPosition `cbor:"12,keyasint,omitzero"`
 
 	from source.Member
 }
@@ -137,6 +139,7 @@ func (s *Service) answer(ctx context.Context, t *Table, r request) (out response
 		out = s.answerTrash(ctx, b, t, r)
 	case opLog:
 		out = s.answerLog(b, t, r)
+		out.Dropped = lastDrop(b, t)
 	case opFetch:
 		out = answerFetch(b, t, r)
 	case opLock, opUnlock:
@@ -145,6 +148,12 @@ func (s *Service) answer(ctx context.Context, t *Table, r request) (out response
 		return out, fmt.Errorf("%w: operation %d on a history", kv.ErrUnsupported, r.Op)
 	}
 	return out, b.err
+}
+
+// lastDrop must be called after the log has been read, since an entry may have been evicted meanwhile.
+func lastDrop(b *batch, t *Table) logPosition {
+	onDisk, _ := get[totals](b, t.ID.row(totalsTag, ""))
+	return logPosition{Number: onDisk.LastDropped, DropVersion: onDisk.DropVersion}
 }
 
 func answerList(k *keyHistory, r request) response {
