@@ -72,7 +72,7 @@ func (m *merge) choose(place string, doc int, current []byte) (_ []byte, ok bool
 	switch {
 	case place == "", m.Value == nil, err == nil && hasDelete:
 		return m.chooseWhole(doc, current)
-	case current == nil:
+	case current == nil, isConverted(m.Value, current):
 		return nil, false
 	case err == nil:
 		return m.chooseLines(line-1, doc, current)
@@ -80,6 +80,17 @@ func (m *merge) choose(place string, doc int, current []byte) (_ []byte, ok bool
 		return m.chooseJSON(place, doc, current)
 	}
 	return nil, false
+}
+
+// isConverted reports whether a document has got another shape since a merge. A side's member may have been renamed.
+func isConverted(merged, current []byte) bool {
+	isObject := func(value []byte) bool { return bytes.HasPrefix(bytes.TrimSpace(value), []byte("{")) }
+	if !isObject(merged) || !isObject(current) {
+		return false
+	}
+	shape := member(current, "shape")
+	_, err := strconv.Atoi(string(shape))
+	return err == nil && !bytes.Equal(shape, member(merged, "shape"))
 }
 
 // chooseWhole returns a side's whole value, if the current one is the result or a side.

@@ -63,6 +63,9 @@ func TestAChoiceChangesOnlyItsPlace(t *testing.T) {
 		"an edit that lost against a removal": {
 			call: call(`{"a":0}`, `{"a":1e400}`, `{}`, `{}`, "/a"), current: `{"z":1}`, want: [2]string{`{"z":1,"a":1e400}`, none},
 		},
+		"no old member in a converted document": {
+			call: call(`{"a":0}`, `{"a":1}`, `{}`, `{}`, "/a"), current: `{"z":1,"shape":2}`,
+		},
 		"a move keeps the edits of its object": {
 			call: moves, current: `{"a":[],"b":[{"id":2},{"id":3}],"c":[{"id":1,"n":7}]}`,
 			want: [2]string{`{"a":[],"b":[{"id":2},{"id":1,"n":7},{"id":3}],"c":[]}`, none},
