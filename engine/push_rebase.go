@@ -118,8 +118,11 @@ func (rb *pushedRebase) applyChange(ctx context.Context, listed *merge.Listed) (
 // changed the note. A handler such as lww takes that write whole, with the sale.
 func (rb *pushedRebase) checkTakesOnlyChange(ctx context.Context, present []byte, merged view) error {
 	values := mergecheck.Rebase{Base: rb.base, Edited: rb.ws[0].Value, Present: present, Merged: merged.value, Overlaps: merged.overlaps.places}
+	if loaded, err := rb.engine.shared.loader.load(ctx, rb.job.handler); err == nil { // the merge has just used it
+		upgradeValues(ctx, loaded, rb.job.key, &values.Base, &values.Edited, &values.Present) // the result has the plugin's shape
+	}
 	switch {
-	case bytes.Equal(merged.value, present):
+	case bytes.Equal(merged.value, values.Present):
 		return nil
 	case values.TakesFromBase():
 		return errTakesFromBase

@@ -283,3 +283,10 @@ func (k *keyHistory) noteDropped(it *item) {
 	t.LastDropped = max(t.LastDropped, it.number)
 	t.DropVersion = k.table.numberAfter(t.DropVersion)
 }
+
+// noteLeftOut records that an edit is too large for an entry. It takes a number, like one that is dropped at once.
+func (k *keyHistory) noteLeftOut() {
+	t := k.b.totals[k.table.ID]
+	t.LastNumber = k.table.numberAfter(t.LastNumber)
+	k.noteDropped(&item{number: t.LastNumber})
+}

@@ -228,6 +228,18 @@ func TestEvictionIsOneGapForWhoeverHasNotReadTheEntries(t *testing.T) {
 	}
 }
 
+func TestAnEditThatIsTooLargeForTheHistoryIsOneGap(t *testing.T) {
+	w := newWorld(t, 1)
+	n, c := w.nodes[0], consumer{}
+	n.store.keyBytes = 8000
+	w.write("small", 1, n)
+	c.drain(n)
+	n.commit(w.edit("large", w.text(9000)))
+	require.Empty(t, c.drain(n))
+	require.Equal(t, w.write("small", 1, n), c.drain(n))
+	require.Equal(t, 1, c.numGaps)
+}
+
 func TestEvictionBelowAnEarlierOneIsAGapToo(t *testing.T) {
 	w := newWorld(t, 1)
 	n, c := w.nodes[0], consumer{}
@@ -241,7 +253,7 @@ func TestEvictionBelowAnEarlierOneIsAGapToo(t *testing.T) {
 	require.Equal(t, 1, c.numGaps)
 }
 
-func TestFeedHasNoExpiryNoErasedEditAndNoneWithoutRoom(t *testing.T) {
+func TestFeedHasNoExpiryAndNoErasedEdit(t *testing.T) {
 	w := newWorld(t, 1)
 	n, c := w.nodes[0], consumer{}
 	c.drain(n)
@@ -250,7 +262,7 @@ func TestFeedHasNoExpiryNoErasedEditAndNoneWithoutRoom(t *testing.T) {
 	w.write("expired", 4, n)
 	expiry := w.edit("expired", "")
 	expiry.Kind = Expired
-	n.commit(expiry, w.edit("large", w.text(9000)))
+	n.commit(expiry)
 	w.erased["erased"] = w.table.Now.UnixMilli()
 	kept := w.write("k", 1, n)
 

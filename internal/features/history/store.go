@@ -136,6 +136,7 @@ func (s *Store) add(b *batch, t *Table, edits []Edit) {
 		e.maybeDropSent(afterTrim(s.keyBytes))
 		if e.exceeds(afterTrim(s.keyBytes)) && !e.IsUndo { // it would push out all earlier entries, and then itself
 			k.HasGap = true
+			k.noteLeftOut()
 			k.save()
 			continue
 		}

@@ -2,10 +2,12 @@ package systemtest_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/internal/dev/test/rulesplugin"
+	"github.com/kvnode/kvnode/internal/model/push"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -32,4 +34,17 @@ func TestAnEndUserCanCorrectButNotWriteWhatAPluginCannotUpgrade(t *testing.T) {
 			require.JSONEq(t, firstOrder, string(must(anna.Get(ctx, "stock", "k")).Value))
 		})
 	}
+}
+
+func TestADiscardedEditDoesNotReturnWithinARenamedArray(t *testing.T) {
+	t.Parallel()
+	ctx, n := testContext(t), open(t, local(t, "a"))
+	must(n.InstallPlugin(ctx, "shop", rulesplugin.WithoutCheck(rulesplugin.Shaped(2, `{}`)), kv.Limits{}))
+	must(n.CreateTable(ctx, "stock", kv.TableOptions{Handler: "shop"}))
+	const first, discarded, edited = `{"notes":[1,2]}`, `{"notes":[3,2]}`, `{"notes":[3,4]}`
+	k := newPushedKey(t, n, push.Via(clientOf(t, n)), "k", offlineHistory{first: []byte(first)})
+	w := k.writeOf('d', timedEdit{at: time.Hour, value: []byte(edited)}, []byte(discarded), k.copied)
+	w.Context = push.RebaseContext
+	k.answerTo(w)
+	require.NotContains(t, string(must(n.Get(ctx, "stock", "k")).Value), "3")
 }
