@@ -58,7 +58,7 @@ func (v View) Trash(ctx context.Context, table string, q kv.TrashQuery) (page kv
 
 // Edits implements [Store]. It needs the right to read all keys. An end user's other reads do not wait for it.
 func (v View) Edits(ctx context.Context, table string, q kv.EditFeedQuery) (kv.EditFeedPage, error) {
-	if err := v.checkQuery(ctx, History, table, kv.Query{}); err != nil {
+	if err := v.check(History, table); err != nil {
 		return kv.EditFeedPage{}, err
 	}
 	if err := v.readInTurn(ctx, func() (time.Duration, error) { return 0, nil }); err != nil {

@@ -40,7 +40,7 @@ func TestADiscardedEditDoesNotReturnWithinARenamedArray(t *testing.T) {
 	t.Parallel()
 	ctx, n := testContext(t), open(t, local(t, "a"))
 	must(n.InstallPlugin(ctx, "shop", rulesplugin.WithoutCheck(rulesplugin.Shaped(2, `{}`)), kv.Limits{}))
-	must(n.CreateTable(ctx, "stock", kv.TableOptions{Handler: "shop"}))
+	must(n.CreateTable(ctx, "stock", kv.TableOptions{Handler: "shop", AcceptOldWrites: true}))
 	const first, discarded, edited = `{"notes":[1,2]}`, `{"notes":[3,2]}`, `{"notes":[3,4]}`
 	k := newPushedKey(t, n, push.Via(clientOf(t, n)), "k", offlineHistory{first: []byte(first)})
 	w := k.writeOf('d', timedEdit{at: time.Hour, value: []byte(edited)}, []byte(discarded), k.copied)

@@ -50,7 +50,7 @@ func forwardingTo(t *testing.T, peer *kvnode.Node, usersFile string) startingNod
 }
 
 // rankOf orders the roles. Everyone else has 0.
-func rankOf(role string) int { return 1 + slices.Index([]string{"reader", "writer", "owner"}, role) }
+func rankOf(role string) int { return 1 + slices.Index([]string{"reader", "writer", "owner", "whole table"}, role) }
 
 // leastRoleFor returns the role that a route needs, for a key of a shared table or for the space itself.
 func leastRoleFor(route string, class endUserRoute) string {
@@ -58,6 +58,8 @@ func leastRoleFor(route string, class endUserRoute) string {
 	switch {
 	case strings.Contains(route, "/entries/erase"), strings.Contains(route, "/invitations"):
 		return "owner"
+	case strings.HasSuffix(route, "/edits"):
+		return "whole table"
 	case class == closed, class == filtered && !strings.Contains(route, "/conflicts/{id}"):
 		return ""
 	case class == ofSpaces && !strings.Contains(route, "{space}"):
