@@ -50,7 +50,9 @@ func forwardingTo(t *testing.T, peer *kvnode.Node, usersFile string) startingNod
 }
 
 // rankOf orders the roles. Everyone else has 0.
-func rankOf(role string) int { return 1 + slices.Index([]string{"reader", "writer", "owner", "whole table"}, role) }
+func rankOf(role string) int {
+	return 1 + slices.Index([]string{"reader", "writer", "owner", "whole table"}, role)
+}
 
 // leastRoleFor returns the role that a route needs, for a key of a shared table or for the space itself.
 func leastRoleFor(route string, class endUserRoute) string {
