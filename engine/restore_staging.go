@@ -216,7 +216,8 @@ func (s *store) stagings() (all []catalogue.Staging) {
 }
 
 // mayBeStagedAt reports whether a member may still have the current table of a partition as a staged one.
-// Its readers would not see a write there, and it might discard it.
+// Its readers would not see a write there, and it might discard it. If another restore has replaced the table
+// meanwhile, that lasts until the member knows of the second one.
 func (s *store) mayBeStagedAt(member clock.Actor, id catalogue.PartitionID) bool {
 	if id.Epoch < minEpochStep || !s.hasStagings.Load() {
 		return false
@@ -225,7 +226,7 @@ func (s *store) mayBeStagedAt(member clock.Actor, id catalogue.PartitionID) bool
 	defer s.mu.RUnlock()
 	t := s.tables[id.Table]
 	_, hasRecord := s.facts.Stagings[catalogue.Staging{Table: id.Table, Epoch: id.Epoch}.Key()]
-	return hasRecord && t != nil && t.epoch == id.Epoch && !t.completion.record.Actor.IsZero() && !s.catalogue.knows(member, t.completion.record)
+	return hasRecord && t != nil && t.epoch >= id.Epoch && !t.completion.record.Actor.IsZero() && !s.catalogue.knows(member, t.completion.record)
 }
 
 // deleteStagings deletes the Staging records that are no longer needed, or whose restore has been abandoned.
