@@ -262,12 +262,22 @@ func (n *node) checkPurged(donor map[storyID]ghost.Set) {
 	for _, p := range n.purged {
 		n.w.counts[CountPurged]++
 		id := p.story.ID
-		if epoch, _ := n.driver.TableEpoch(id.table); epoch == id.epoch && p.isReplaced(n.learnable(p.story, donor[id])) && !p.isReplaced(withReplacedNameless(p.story, n.known[id])) {
+		epoch, _ := n.driver.TableEpoch(id.table)
+		mustKnow := epoch == id.epoch && p.isReplaced(n.learnable(p.story, donor[id])) && !n.hasPurgedDeleteOf(p)
+		if mustKnow && !p.isReplaced(withReplacedNameless(p.story, n.known[id])) {
 			n.noteStory(p.story)
 			n.w.fail("%s is ready, has dropped of %v write %v, and does not know what replaced it", n.name, id, p.event.Dot)
 		}
 	}
 	n.purged = nil
+}
+
+// hasPurgedDeleteOf reports whether the node had a delete of a purged write, and has dropped both because they are lost.
+// It has put and deleted a key, and is then forgotten. Its donor drops both too, and the key is absent as it should be.
+func (n *node) hasPurgedDeleteOf(p purged) bool {
+	return slices.ContainsFunc(n.purged, func(later purged) bool {
+		return later.story == p.story && later.event.Deleted && later.event.Lost && later.event.Past.Has(p.event.Index)
+	})
 }
 
 // withReplacedNameless returns known and the nameless writes that those have replaced. No clock has a nameless
