@@ -243,7 +243,7 @@ linters:
       - path: ^plugins/(examples|abitest/probe)/
         linters: [gochecknoglobals, gochecknoinits]
       # Called by the host, through //go:wasmexport.
-      - path: ^plugins/sdk/((changes|command|config|query|rules|threeway|writes)/.*|guest)\.go$
+      - path: ^plugins/sdk/((changes|command|config|query|rules|shapes|threeway|writes)/.*|guest)\.go$
         linters: [unused]
 
 formatters:
