@@ -34,7 +34,7 @@ type Upgrade func(document map[string]any) (map[string]any, error)
 
 // registered is what the export returns.
 //
-//nolint:gochecknoglobals,unused // a module's exports are plain functions, and only guest.go reads it
+//nolint:gochecknoglobals // a module's exports are plain functions
 var registered int32
 
 // Handle is rules.Handle for a plugin with a shape, which is at least 1. Call it from init, in place of that.
