@@ -169,7 +169,9 @@ func (c *Core) Step(now time.Time, events ...Input) []Effect {
 	}
 	c.home.decideDue()
 	c.publishNewUsers()
-	c.outgoing.flush()
+	if !c.persister.delaysMutations() {
+		c.outgoing.flush()
+	}
 	c.outgoing.sendAcks()
 	c.unfinished = c.repair.serveDue()
 	c.unfinished = c.repair.takeArrived() || c.unfinished // the next step acts on what this one learns

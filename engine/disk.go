@@ -32,7 +32,8 @@ import (
 //     claims, and so are the answers to writers of lazily synced tables.
 //
 // One batch is written at a time, and the next accumulates meanwhile. This is group commit: one
-// sync serves all waiting writers, and repeated changes of a key are written once.
+// sync serves all waiting writers, and repeated changes of a key are written once. The mutations of a
+// batch leave in one frame as it begins, so the peers sync while this node does.
 //
 // At startup Reopen reads the disk as the carried state of an earlier incarnation. The node adopts
 // it under a new actor, and catches up like any member that was down.
@@ -50,7 +51,7 @@ import (
 // Room() (bytes int64, isKnown bool), a restore checks beforehand that its tables fit. With a method
 // MaxScans() int, Reopen calls Scan from up to that many goroutines at once.
 type Disk interface {
-	// Write applies a batch atomically, and returns when it is synced.
+	// Write applies a batch atomically, and returns when it is synced. It must not retain the changes.
 	Write(changes []DiskChange) error
 	// Scan yields the entries in the range [from, until). The slices are valid only during the call
 	// of yield. The error says what could not be read.
@@ -82,6 +83,9 @@ func (s Save) Write() error {
 // deletes the range from Key up to Until.
 type DiskChange struct {
 	Key, Until, Value []byte
+
+	// mayBecomePatch marks a large object. The next change deletes its patch; see disk_patches.go.
+	mayBecomePatch bool
 }
 
 // Saved is the outcome of a Save.
@@ -105,9 +109,11 @@ type persister struct {
 	conflicts  *conflictManager
 
 	disk      Disk
-	number    uint64 // of the last batch
-	saving    bool   // that batch is in progress
-	isClosing bool   // no more batches; flushOnClose writes the rest
+	number    uint64    // of the last batch
+	saving    bool      // that batch is in progress
+	lastSaved uint64    // the number of the last batch that has succeeded, except in a rebuild
+	began     time.Time // when the last batch did
+	isClosing bool      // no more batches; flushOnClose writes the rest
 	// since is when the oldest change that is not in a batch was made, or zero if there is none.
 	since time.Time
 	node  []byte // the node record as it was last written
@@ -117,6 +123,9 @@ type persister struct {
 	released       []Effect     // effects that may leave with this step
 	leftover       []DiskChange // last changes of the previous volume
 	volumesUnsaved bool         // the volumes record must be written
+	// changes and arena are the memory of the batch in progress, which the next one reuses.
+	changes []DiskChange
+	arena   replica.Arena
 	// rebuild is the progress of writing everything to a spare disk, or nil.
 	rebuild *rebuild
 }
@@ -135,6 +144,32 @@ func (ps *persister) whenDurable(do func(failed error)) {
 		return
 	}
 	do(nil)
+}
+
+// nextBatch returns the number of a batch after which everything that is known now is on disk.
+func (ps *persister) nextBatch() uint64 { return ps.number + 1 }
+
+// whenSaved is whenDurable for what was known when nextBatch returned batch.
+func (ps *persister) whenSaved(batch uint64, do func(failed error)) {
+	switch {
+	case !ps.shared.store.hasDisk(), batch <= ps.lastSaved:
+		do(nil)
+	case ps.saving && batch <= ps.number:
+		ps.current.callbacks = append(ps.current.callbacks, do)
+	default:
+		ps.whenDurable(do)
+	}
+}
+
+// maxFrameDelay is the age of a batch up to which mutations wait for its end. A slow disk must not slow replication.
+const maxFrameDelay = 5 * time.Millisecond
+
+// delaysMutations reports whether the mutations in the outboxes should wait for the end of the batch in progress. Their
+// writers must wait for the next batch anyway, and the peers then get as few frames as there are batches.
+func (ps *persister) delaysMutations() bool {
+	isAboutToEnd := ps.saving && ps.now.Sub(ps.began) < maxFrameDelay
+	isRunning := !ps.stopped && !ps.isClosing && ps.leaving == nil
+	return isAboutToEnd && isRunning && ps.shared.store.sendsOnlyEagerlySynced()
 }
 
 // gate takes the effects of a step and returns those that may be performed now, followed by the
@@ -159,8 +194,8 @@ func (ps *persister) gate() (out []Effect) {
 		if ps.saving || ps.isClosing || !ps.isDue() {
 			return out
 		}
-		if changes := append(ps.shared.store.nextBackfillChunk(volume{number: ps.boot.volumes.Current}), ps.collectChanges()...); len(changes) > 0 {
-			ps.since = time.Time{}
+		if changes := ps.collectBatch(); len(changes) > 0 {
+			ps.since, ps.began = time.Time{}, ps.now
 			ps.number++
 			ps.saving, ps.current, ps.next = true, ps.next, heldOutput{}
 			ps.shared.noteSaving(changes)
@@ -168,6 +203,24 @@ func (ps *persister) gate() (out []Effect) {
 		}
 		out = append(out, ps.release(&ps.next, nil)...) // nothing to write; the callbacks may produce more effects
 	}
+}
+
+// collectBatch returns the changes of the next batch, which are valid until it has ended.
+func (ps *persister) collectBatch() []DiskChange {
+	chunk := ps.shared.store.nextBackfillChunk(volume{number: ps.boot.volumes.Current})
+	ps.arena.Reset()
+	ps.changes = slices.Insert(ps.collectChanges(ps.changes[:0], &ps.arena), 0, chunk...)
+	return ps.changes
+}
+
+// releaseBatch frees the memory of a batch that has ended, unless it is small enough to keep.
+func (ps *persister) releaseBatch() {
+	const maxReusedChanges = 2048
+	clear(ps.changes)
+	if cap(ps.changes) > maxReusedChanges {
+		ps.changes = nil
+	}
+	ps.shared.noteSaving(nil)
 }
 
 // isDue reports whether a batch must start: something waits for it, a backfill is pending, or
@@ -220,12 +273,13 @@ func (ps *persister) onSaved(e Saved) {
 		return
 	}
 	ps.saving = false
-	ps.shared.noteSaving(nil)
+	ps.releaseBatch()
 	if ps.rebuild != nil {
 		ps.onRebuildSaved(e.Err)
 		return
 	}
 	if e.Err == nil {
+		ps.lastSaved = e.Number
 		ps.released = append(ps.released, ps.release(&ps.current, nil)...)
 		ps.announceDiskState()
 		return
@@ -271,7 +325,7 @@ func (ps *persister) flushOnClose(failed uint64) error {
 	if !ps.shared.store.hasDisk() {
 		return nil
 	}
-	changes := ps.collectChanges()
+	changes := ps.collectChanges(nil, nil)
 	if len(changes) == 0 {
 		return nil
 	}
@@ -282,9 +336,10 @@ func (ps *persister) flushOnClose(failed uint64) error {
 	return err
 }
 
-// collectChanges takes a consistent snapshot of everything that has changed.
-func (ps *persister) collectChanges() []DiskChange {
-	out := ps.shared.store.takeDiskChanges(ps.boot.ready)
+// collectChanges takes a consistent snapshot of everything that has changed. It reuses the memory of empty and of the
+// arena, which may both be nil.
+func (ps *persister) collectChanges(empty []DiskChange, a *replica.Arena) []DiskChange {
+	out := ps.shared.store.appendDiskChanges(empty, a, ps.boot.ready)
 	if node := ps.shared.codec.Encode(ps.nodeRecord()); !bytes.Equal(node, ps.node) {
 		ps.node = node
 		out = append(out, DiskChange{Key: nodeKey(), Value: node})
@@ -292,20 +347,22 @@ func (ps *persister) collectChanges() []DiskChange {
 	return ps.inVolume(out)
 }
 
-// takeDiskChanges returns the changes of the partitions, and the removal of the obsolete ones.
-func (s *store) takeDiskChanges(isReady bool) (out []DiskChange) {
+// appendDiskChanges appends the changes of the partitions, and the removal of the obsolete ones.
+func (s *store) appendDiskChanges(out []DiskChange, a *replica.Arena, isReady bool) []DiskChange {
 	s.mu.RLock() // a table's storage changes in the same batch as its record
 	defer s.mu.RUnlock()
 	parts := s.dirtySet.Load().take()
+	// A member may go back to 0.4.0 until all are upgraded, unless its disk has a later format already.
+	hasPatchFormat := s.understands(level17) || s.diskFormat() >= removalsDiskFormat
 	updateAll(parts, func() {
 		for _, p := range parts {
 			if p != s.catalogue && s.isReady() { // a node that its cluster refuses must leave its disk in the old format
 				p.rep.StorePatches()
 			}
-			changes := p.takeChangesLocked()
+			first := len(out)
+			out = p.appendChangesLocked(out, a, hasPatchFormat)
 			s.unwrittenEdits.add(p, p.rep.TakeLoggedEdits())
-			s.noteFormatLocked(p, changes)
-			out = append(out, changes...)
+			s.noteFormatLocked(p, out[first:])
 		}
 	})
 	isObsolete := func(id catalogue.PartitionID) bool { return s.isObsoleteLocked(id, isReady) }
@@ -382,7 +439,7 @@ func (d historyDisk) Write(changes []history.Change) error {
 func appendHistoryChanges(out []DiskChange, changes []history.Change) []DiskChange {
 	out = slices.Grow(slices.Clip(out), len(changes))
 	for _, c := range changes {
-		out = append(out, DiskChange(c))
+		out = append(out, DiskChange{Key: c.Key, Until: c.Until, Value: c.Value})
 	}
 	return out
 }
@@ -408,6 +465,7 @@ func (s *store) alignEditLogs(t *table) {
 
 // writeBatch writes changes together with the entries of the edits that were taken with them.
 func (sh *sharedState) writeBatch(d Disk, changes []DiskChange) error {
+	changes = withPatches(d, changes)
 	queued := sh.store.unwrittenEdits.all()
 	if len(queued) == 0 && !sh.history.IsDiscarded() {
 		return d.Write(changes)

@@ -16,14 +16,15 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// The disk holds the node record and, for each partition, its state, its objects, the records of
-// its edits, which include receipts, and its log of write IDs. A partition's keys start with its table name,
+// The disk holds the node record and, for each partition, its state, its objects, their patches (disk_patches.go), the
+// records of its edits, which include receipts, and its log of write IDs. A partition's keys start with its table name,
 // epoch and index.
 const (
 	nodeKeyByte      = 'n'
 	partitionKeyByte = 'p'
 	stateKeyByte     = 's'
 	objectKeyByte    = 'o'
+	patchKeyByte     = 'd'
 	recordKeyByte    = 'r'
 	idKeyByte        = 'i'
 )
@@ -42,7 +43,8 @@ const (
 	// not erase anything, and records that are patches against a current version, which it would take for damage.
 	marksDiskFormat = 4
 	// removalsDiskFormat added handler records with kv.RemovalsWin. An earlier release would skip them, and merge without the
-	// table's rules. It also added field stamps that name their writers, whose names an earlier release would take for stamps.
+	// table's rules. It also added field stamps that name their writers, whose names an earlier release would take for stamps,
+	// and the patches of objects, without which it would load old values.
 	removalsDiskFormat = 5
 	// diskFormat is the latest version.
 	diskFormat = removalsDiskFormat
@@ -100,6 +102,9 @@ func (s *store) noteStoredAdditions(r *replica.Replica) {
 func (s *store) noteFormatLocked(p *partition, changes []DiskChange) {
 	s.noteStoredAdditions(p.rep)
 	if p != s.catalogue {
+		if slices.ContainsFunc(changes, func(c DiskChange) bool { return c.mayBecomePatch }) {
+			s.raiseFormat(removalsDiskFormat)
+		}
 		if p.rep.Edits().Len() > 0 || !p.rep.Receipts().IsEmpty() {
 			s.raiseFormat(editsDiskFormat)
 		}
@@ -121,24 +126,30 @@ func (s *store) noteFormatLocked(p *partition, changes []DiskChange) {
 
 func nodeKey() []byte { return []byte{nodeKeyByte} }
 
-func partitionKey(id catalogue.PartitionID) []byte {
-	b := append([]byte{partitionKeyByte}, id.Table...)
+func partitionKey(id catalogue.PartitionID) []byte { return appendPartitionKey(nil, id) }
+
+func appendPartitionKey(b []byte, id catalogue.PartitionID) []byte {
+	b = append(append(b, partitionKeyByte), id.Table...)
 	return append(binary.BigEndian.AppendUint64(append(b, 0), id.Epoch), byte(id.Index))
 }
 
-func stateKey(partition []byte) []byte { return append(slices.Clip(partition), stateKeyByte) }
+// rowKey returns the key of one of a partition's rows. The arena may be nil.
+func rowKey(a *replica.Arena, partition []byte, kind byte, name string) []byte {
+	b := slices.Grow(a.Room(), len(partition)+1+len(name))
+	return a.Take(append(append(append(b, partition...), kind), name...))
+}
+
+func stateKey(partition []byte) []byte { return rowKey(nil, partition, stateKeyByte, "") }
 
 func objectKey(partition []byte, key string) []byte {
-	return append(append(slices.Clip(partition), objectKeyByte), key...)
+	return rowKey(nil, partition, objectKeyByte, key)
 }
 
-func recordKey(partition []byte, id string) []byte {
-	return append(append(slices.Clip(partition), recordKeyByte), id...)
-}
+func patchKey(partition []byte, key string) []byte { return rowKey(nil, partition, patchKeyByte, key) }
 
-func idKey(partition []byte, key string) []byte {
-	return append(append(slices.Clip(partition), idKeyByte), key...)
-}
+func recordKey(partition []byte, id string) []byte { return rowKey(nil, partition, recordKeyByte, id) }
+
+func idKey(partition []byte, key string) []byte { return rowKey(nil, partition, idKeyByte, key) }
 
 // partitionOf decodes the partition to which a disk key belongs.
 func partitionOf(key []byte) (id catalogue.PartitionID, ok bool) {
@@ -356,7 +367,7 @@ func (ps *persister) nextVolume() (packed replayVolume, isPersistent bool) {
 	if !ps.shared.store.hasDisk() {
 		return replayVolume{}, false
 	}
-	ps.leftover = ps.collectChanges() // changes since the last batch belong to the old volume
+	ps.leftover = ps.collectChanges(nil, nil) // changes since the last batch belong to the old volume
 	packed.Volume = ps.boot.volumes.Current
 	ps.boot.volumes.Current++
 	ps.node = nil // each volume needs its own node record
@@ -371,7 +382,7 @@ func (ps *persister) inVolume(changes []DiskChange) []DiskChange {
 	for i, c := range changes {
 		changes[i].Key, changes[i].Until = here.key(c.Key), here.key(c.Until)
 	}
-	changes = append(ps.leftover, changes...)
+	changes = slices.Insert(changes, 0, ps.leftover...)
 	ps.leftover = nil
 	var packed []replayVolume
 	for _, l := range ps.boot.toReplay {

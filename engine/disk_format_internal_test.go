@@ -21,18 +21,18 @@ func TestPartitionThatIsReadIsNotWrittenAgain(t *testing.T) {
 		_, err := r.Write(replica.Write{Key: "k", Value: []byte("v"), Now: 1})
 		require.NoError(t, err)
 	})
-	require.NoError(t, disk.Write(was.takeChangesLocked()))
+	require.NoError(t, disk.Write(was.appendChangesLocked(nil, nil, false)))
 
 	again := &partition{rep: replica.New(self, replica.Options{})}
 	again.persistTo(s) // as its table is opened
 	require.NoError(t, loadPartitions(volume{Disk: disk}, self, s, partitionToLoad{partition: again}))
 	require.Equal(t, 1, again.numKeys())
-	require.Empty(t, again.takeChangesLocked())
+	require.Empty(t, again.appendChangesLocked(nil, nil, false))
 	again.update(func(r *replica.Replica) {
 		_, err := r.Write(replica.Write{Key: "other", Value: []byte("v"), Now: 2})
 		require.NoError(t, err)
 	})
-	require.Len(t, again.takeChangesLocked(), 2, "a key and the clock")
+	require.Len(t, again.appendChangesLocked(nil, nil, false), 2, "a key and the clock")
 }
 
 // withReplaySet returns a standalone node that has joined others but not synced yet, so its own

@@ -161,3 +161,100 @@ func TestDataStayOnDiskUntilAReadyNodeKnowsOfALaterEpoch(t *testing.T) {
 	f.start("a")
 	require.False(t, f.core("a").shared.store.isObsoleteLocked(earlier, f.core("a").boot.ready), "it is not ready")
 }
+
+// slowDisk steps node a of a cluster by hand, and completes its batches only when asked.
+type slowDisk struct {
+	f          *testCluster
+	inProgress []Save
+	numFrames  int // of mutations
+}
+
+func newSlowDisk(t *testing.T) *slowDisk {
+	t.Helper()
+	f := newTestCluster(t, "a", "b")
+	f.run(6 * time.Second)
+	f.create("a", "t", kv.TableOptions{Storage: kv.OnDisk})
+	f.create("a", "cache", kv.TableOptions{Storage: kv.InMemory})
+	f.run(3 * time.Second)
+	d := &slowDisk{f: f}
+	d.step()
+	for len(d.inProgress) > 0 {
+		d.finishBatch()
+	}
+	return d
+}
+
+// step also lets b answer.
+func (d *slowDisk) step(in ...Input) {
+	a, b := d.f.nodes["a"], d.f.nodes["b"]
+	in, a.in = append(a.in, in...), nil
+	for _, effect := range a.d.Step(d.f.now, in...) {
+		if save, is := effect.(Save); is {
+			d.inProgress = append(d.inProgress, save)
+			continue
+		}
+		if e, is := effect.(Transmit); is && frameKind(e.Payload[1]) == frameMutations {
+			d.numFrames++
+		}
+		d.f.perform(a, effect)
+	}
+	for len(b.in) > 0 {
+		in, b.in = b.in, nil
+		for _, effect := range b.d.Step(d.f.now, in...) {
+			d.f.perform(b, effect)
+		}
+	}
+}
+
+func (d *slowDisk) finishBatch() {
+	save := d.inProgress[0]
+	d.inProgress = nil
+	d.step(Saved{Number: save.Number, Err: save.Write()})
+}
+
+// write deletes a key, and returns whether that has been acknowledged so far.
+func (d *slowDisk) write(key string) *bool {
+	isAcked := new(bool)
+	d.f.removeThen(key, kv.AckAll, func() { *isAcked = true })
+	d.step()
+	return isAcked
+}
+
+func TestAWriterWaitsForItsOwnBatchAndNoLaterOne(t *testing.T) {
+	d := newSlowDisk(t)
+	for _, key := range []string{"first", "second", "third"} {
+		d.f.put("a", "t", key, "v")
+	}
+	d.step()
+	d.finishBatch()
+	d.step()
+
+	first, second := d.write("first"), d.write("second")
+	require.False(t, *first, "b has acknowledged, but the disk has not")
+	d.finishBatch()
+	require.True(t, *first)
+
+	third := d.write("third")
+	require.False(t, *second)
+	d.finishBatch()
+	require.True(t, *second)
+	d.step()
+	require.False(t, *third)
+	d.finishBatch()
+	require.True(t, *third)
+}
+
+func TestMutationsLeaveOnceForEachBatchUnlessThatWouldDelayThem(t *testing.T) {
+	d := newSlowDisk(t)
+	put := func(table, key string) int {
+		d.f.put("a", table, key, "v")
+		d.step()
+		return d.numFrames
+	}
+	require.Equal(t, []int{1, 1, 1}, []int{put("t", "1"), put("t", "2"), put("t", "3")})
+	d.finishBatch()
+	require.Equal(t, 2, d.numFrames)
+	require.Equal(t, 3, put("cache", "4"), "its writer does not wait for the disk")
+	d.f.now = d.f.now.Add(maxFrameDelay)
+	require.Equal(t, 4, put("t", "5"), "the disk is slow")
+}

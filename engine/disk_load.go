@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"iter"
@@ -86,7 +87,20 @@ func readPartition(d Disk, self clock.Actor, p partitionToLoad) loadedPartition 
 	}
 	objects := func(yield func(string, []byte) bool) {
 		first := objectKey(prefix, "")
-		unread = errors.Join(unread, d.Scan(first, prefixEnd(first), func(key, value []byte) bool { return yield(string(key[len(first):]), value) }))
+		mayHavePatches := hasPatches(d, prefix)
+		err := d.Scan(first, prefixEnd(first), func(row, object []byte) bool {
+			key := string(row[len(first):])
+			if !mayHavePatches {
+				return yield(key, object)
+			}
+			object, err := patched(d, prefix, key, object)
+			if err != nil {
+				unread = cmp.Or(unread, err)
+				return true
+			}
+			return yield(key, object)
+		})
+		unread = errors.Join(unread, err)
 	}
 	if state == nil && unread == nil {
 		isEmpty := true

@@ -67,7 +67,7 @@ func (ps *persister) nextRebuildBatch() []Effect {
 		return nil
 	}
 	changes := ps.shared.store.nextBackfillChunk(volume{number: ps.boot.volumes.Current})
-	changes = append(changes, ps.collectChanges()...)
+	changes = append(changes, ps.collectChanges(nil, nil)...)
 	// A replay set may exist only on the old disk, so the rebuild cannot finish before the replay.
 	f.isLast = ps.shared.store.dirtySet.Load().nextBackfill() == nil && len(ps.boot.toReplay) == 0
 	if !f.isLast && len(changes) == 0 {

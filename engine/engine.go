@@ -19,14 +19,15 @@ import (
 // concurrent use.
 //
 // It owns the event loop, the goroutines that run handlers and shadows for the merger, one that
-// maintains indexes, and short-lived ones that load modules, write to disk and pass on routes. Close
+// maintains indexes, one that writes to disk, and short-lived ones that load modules and pass on routes. Close
 // stops and awaits them all.
 type Engine struct {
 	shared *sharedState
 	loop   *eventLoop
 	peers  Peers
 	inputs chan Input
-	jobs   chan Job // the merger's jobs; large enough that sending never blocks
+	jobs   chan Job  // the merger's jobs; large enough that sending never blocks
+	saves  chan Save // only one is in progress at a time, so sending never blocks
 	wake   chan struct{}
 	ended  chan Ending
 	opened time.Time
@@ -59,6 +60,7 @@ type Engine struct {
 
 	untrackMemory func()
 
+	savesOnce sync.Once
 	readyOnce sync.Once
 	ready     chan struct{}
 }
@@ -96,6 +98,7 @@ func Open(cfg Config, peers Peers, resolver Resolver) (*Engine, error) {
 	}
 	e.work.Go(e.maintainIndexes)
 	e.work.Go(e.keepJournal)
+	e.work.Go(e.saveAll)
 	e.looping.Go(e.loop.run)
 	return e, nil
 }
@@ -109,6 +112,7 @@ func newEngine(cfg Config, resolver Resolver) (*Engine, error) {
 	e := &Engine{
 		inputs: make(chan Input, inputBacklog),
 		jobs:   make(chan Job, maxHandlerRuns),
+		saves:  make(chan Save, 1),
 		wake:   make(chan struct{}, 1),
 		ended:  make(chan Ending, 1),
 		opened: cfg.Now(),
@@ -143,6 +147,7 @@ func (e *Engine) Close() (*CarriedState, error) {
 	e.post(Leave{})
 	e.cancel()
 	e.looping.Wait()
+	e.savesOnce.Do(func() { close(e.saves) })
 	e.work.Wait()
 	for _, t := range e.shared.store.sortedTables() {
 		t.log.Close()
@@ -179,13 +184,20 @@ func (e *Engine) perform(effect Effect) {
 		e.routes.Store(&f.Addrs)
 		e.work.Go(e.setRoutes)
 	case Save:
-		e.work.Go(func() { e.save(f) })
+		e.saves <- f
 	case Restart:
 		e.end(Ending{Restart: !f.Exit, Exit: f.Exit, Reason: f.Reason})
 	case StartEmpty:
 		e.end(Ending{Empty: true, Reason: f.Reason})
 	case Stop:
 		e.end(Ending{Err: f.Err})
+	}
+}
+
+// saveAll writes the batches until the loop has stopped.
+func (e *Engine) saveAll() {
+	for f := range e.saves {
+		e.save(f)
 	}
 }
 
@@ -198,7 +210,12 @@ func (e *Engine) save(f Save) {
 	if err != nil {
 		e.failedBatch.Store(f.Number) // for Close, since the loop may have exited
 	}
-	e.post(Saved{Number: f.Number, Err: err})
+	e.enqueue(Saved{Number: f.Number, Err: err})
+	if e.writers.Load() > 1 { // the loop lets more of them join the next batch
+		e.wakeLoop()
+		return
+	}
+	e.loop.stepIfFree()
 }
 
 func (e *Engine) transmit(f Transmit) {
@@ -366,7 +383,7 @@ func (e *Engine) wakeLoop() {
 const stepInputs = 256
 
 // eventLoop runs the steps of an Engine, and is the only part of it that holds the Core. A step runs on
-// the loop's own goroutine, or on the network goroutine that received a frame. Inputs are dequeued under
+// the loop's own goroutine, or on the one that has received a frame or written a batch. Inputs are dequeued under
 // its lock, so they keep their order.
 type eventLoop struct {
 	engine *Engine
@@ -428,12 +445,21 @@ func (l *eventLoop) arrive(from string, lane int, payload []byte, more bool) {
 	l.engine.enqueue(Arrived{From: from, Payload: payload})
 	switch {
 	case more:
-	case lane == LaneFast && l.mu.TryLock():
-		l.stepLocked(Flush{})
-		l.mu.Unlock()
+	case lane == LaneFast:
+		l.stepIfFree()
 	default:
 		l.engine.wakeLoop()
 	}
+}
+
+// stepIfFree runs a step on the caller's goroutine, or wakes the loop if one is running.
+func (l *eventLoop) stepIfFree() {
+	if !l.mu.TryLock() {
+		l.engine.wakeLoop()
+		return
+	}
+	defer l.mu.Unlock()
+	l.stepLocked(Flush{})
 }
 
 // stepLocked runs one step on the queued inputs followed by last, and performs its effects.

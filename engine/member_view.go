@@ -166,9 +166,13 @@ func (v *clusterView) errTooFew(kind string, known []catalogue.Member, have int)
 		kv.ErrNoQuorum, quorum(len(known)), len(known), kind, v.disconnected(known), verb, them)
 }
 
-// membersWithDisks returns the known members that persist tables.
+// membersWithDisks returns the known members that persist tables. The result must not be modified.
 func (v *clusterView) membersWithDisks() []catalogue.Member {
-	return slices.DeleteFunc(slices.Clone(v.known), func(m catalogue.Member) bool { return !v.hasDiskByActor[m.Actor] })
+	lacksDisk := func(m catalogue.Member) bool { return !v.hasDiskByActor[m.Actor] }
+	if !slices.ContainsFunc(v.known, lacksDisk) { // every write asks
+		return v.known
+	}
+	return slices.DeleteFunc(slices.Clone(v.known), lacksDisk)
 }
 
 // reachableOnDisk returns an error if too few members with a disk are connected to acknowledge a
@@ -183,8 +187,12 @@ func (v *clusterView) reachableOnDisk(t *table, level kv.AckLevel) error {
 			have++
 		}
 	}
-	known := v.membersWithDisks()
-	here := slices.DeleteFunc(slices.Clone(known), func(m catalogue.Member) bool { return m.Name != v.self && !v.isConnected(m) })
+	known, numHere := v.membersWithDisks(), 0
+	for _, m := range known {
+		if m.Name == v.self || v.isConnected(m) {
+			numHere++
+		}
+	}
 	switch {
 	case have == 0 && !t.isReplicated():
 		return fmt.Errorf("%w: table %q is local and on disk, and this node has no working disk: see 'kvnode cluster status'", kv.ErrNoQuorum, t.name)
@@ -193,8 +201,8 @@ func (v *clusterView) reachableOnDisk(t *table, level kv.AckLevel) error {
 	case !t.isReplicated():
 	case level == kv.AckOne && have == 1:
 		return fmt.Errorf("%w: table %q is on disk, so ack level one needs two connected members with a working disk: start a second one with --data", kv.ErrNoQuorum, t.name)
-	case level == kv.AckQuorum && len(here) < quorum(len(known)):
-		return v.errTooFew("members with a disk", known, len(here))
+	case level == kv.AckQuorum && numHere < quorum(len(known)):
+		return v.errTooFew("members with a disk", known, numHere)
 	}
 	return nil
 }

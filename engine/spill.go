@@ -218,9 +218,10 @@ func (sv *spilledValues) MustLoad(s replica.Spilled) replica.Version {
 func (sv *spilledValues) loadSaved(s *replica.Spilled) (v replica.Version, ok bool) {
 	if saved := sv.state.saved.Load(); saved != nil {
 		prefix := partitionKey(sv.id)
-		_ = saved.Scan(objectKey(prefix, s.Key()), objectKey(prefix, s.Key()+"\x00"), func(_, object []byte) bool { // ok says enough
-			v, ok = s.WithPersisted(object)
-			return false
+		_ = readRow(saved, objectKey(prefix, s.Key()), func(stored []byte) { // ok says enough
+			if object, err := patched(saved, prefix, s.Key(), stored); err == nil {
+				v, ok = s.WithPersisted(object)
+			}
 		})
 	}
 	return v, ok

@@ -299,6 +299,13 @@ func (s *store) takeToSend() []*partition {
 	return out
 }
 
+// sendsOnlyEagerlySynced reports whether all mutations that wait to be sent are of tables whose writers wait for the disk.
+func (s *store) sendsOnlyEagerlySynced() bool {
+	s.toSendMu.Lock()
+	defer s.toSendMu.Unlock()
+	return !slices.ContainsFunc(s.toSend, func(p *partition) bool { return p == s.catalogue || !p.isPersistent() || p.isLazySync() })
+}
+
 // putBack requeues partitions that could not be sent.
 func (s *store) putBack(ps []*partition) {
 	s.toSendMu.Lock()

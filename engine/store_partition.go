@@ -45,6 +45,9 @@ type partition struct {
 	// dirtySet is notified of changes. It is nil unless the partition is persistent.
 	dirtySet atomic.Pointer[dirtySet]
 	isNew    bool // the next batch first clears its range on disk; guarded by mu
+	// isWholeOnDisk is set if the batches so far have written all of the partition. Until then a backfill may write a
+	// key's object, which would not fit its patch. Guarded by mu.
+	isWholeOnDisk bool
 	// isIntact is set if the partition was read whole from the disk of a node that had been a member. If it
 	// is blank, it has then lost nothing. Guarded by mu.
 	isIntact bool
@@ -183,7 +186,7 @@ func (p *partition) resumeFrom(r *replica.Replica, s *dirtySet) {
 	p.update(func(*replica.Replica) {
 		p.meter.move(p.rep, r)
 		r.LogEdits(p.rep.LogsEdits())
-		p.rep, p.isNew = r, false
+		p.rep, p.isNew, p.isWholeOnDisk = r, false, true
 		r.Listen(p.listener)
 		p.reindexLocked()
 		r.SetExpiryRule(p.currentExpiryRule())
@@ -196,30 +199,32 @@ func (p *partition) resumeFrom(r *replica.Replica, s *dirtySet) {
 // write calls it.
 func (p *partition) isPersistent() bool { return p.dirtySet.Load() != nil || p.leavingDisk.Load() != 0 }
 
-// takeChangesLocked returns the disk changes for everything that was modified since the last call.
-func (p *partition) takeChangesLocked() (out []DiskChange) {
-	prefix := partitionKey(p.id)
+// appendChangesLocked appends the disk changes for everything that was modified since the last call. The arena may be nil.
+func (p *partition) appendChangesLocked(out []DiskChange, a *replica.Arena, hasPatchFormat bool) []DiskChange {
+	prefix := a.Take(appendPartitionKey(a.Room(), p.id))
 	if p.isNew {
-		p.isNew = false
+		p.isNew, p.isWholeOnDisk = false, false
 		out = append(out, DiskChange{Key: prefix, Until: prefixEnd(prefix)})
 	}
-	kept, changed := p.rep.Keep()
+	kept, changed := p.rep.Keep(a)
 	if !changed {
 		return out
 	}
+	objects := objectWriter{prefix: prefix, arena: a, mayHavePatches: hasPatchFormat && p.isWholeOnDisk, wantsPatches: p.threeWay.Load()}
 	for _, o := range kept.Objects {
-		out = append(out, DiskChange{Key: objectKey(prefix, o.Key), Value: o.Object})
+		out = objects.append(out, o)
 	}
 	for _, o := range kept.Records {
-		out = append(out, DiskChange{Key: recordKey(prefix, o.Key), Value: o.Object})
+		out = append(out, DiskChange{Key: rowKey(a, prefix, recordKeyByte, o.Key), Value: o.Object})
 	}
 	for _, o := range kept.IDs {
-		out = append(out, DiskChange{Key: idKey(prefix, o.Key), Value: o.Object})
+		out = append(out, DiskChange{Key: rowKey(a, prefix, idKeyByte, o.Key), Value: o.Object})
 	}
-	if p.isPartial.Load() {
+	p.isWholeOnDisk = !p.isPartial.Load()
+	if !p.isWholeOnDisk {
 		kept.State = []byte(partialState)
 	}
-	return append(out, DiskChange{Key: stateKey(prefix), Value: kept.State})
+	return append(out, DiskChange{Key: rowKey(a, prefix, stateKeyByte, ""), Value: kept.State})
 }
 
 // isLazySync reports whether writers do not wait for the disk.

@@ -145,7 +145,7 @@ func (d countingDisk) Write(changes []engine.DiskChange) error {
 }
 
 // The database writes them to its log, and those that are not overwritten soon once more to a table.
-func TestEditHandsTheDiskItsValueOnce(t *testing.T) {
+func TestEditHandsTheDiskOnlyPatches(t *testing.T) {
 	for _, size := range []int{100_000, 1 << 20} {
 		t.Run(strconv.Itoa(size), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -169,7 +169,7 @@ func TestEditHandsTheDiskItsValueOnce(t *testing.T) {
 					}
 				}
 				requireNoHistory(t, c)
-				require.InDelta(t, 1, float64(written.Load())/2/numEdits/float64(size), 0.05)
+				require.Less(t, float64(written.Load())/2/numEdits/float64(size), 0.01)
 			})
 		})
 	}

@@ -63,8 +63,8 @@ func newOutgoing() outgoing {
 	return outgoing{sent: map[uint64]*sentFrame{}, acks: newPendingAcks()}
 }
 
-// flush sends the mutations in the replicas' outboxes. It never delays in order to batch: a frame
-// holds whatever has accumulated since the last flush.
+// flush sends the mutations in the replicas' outboxes. A frame holds whatever has accumulated
+// since the last flush.
 func (o *outgoing) flush() {
 	for !o.isWindowFull() && !o.stopped {
 		toSend := o.shared.store.takeToSend()

@@ -49,6 +49,8 @@ type waiter struct {
 	table *table
 	// onDisk is set for a table on disk, where only members that persist it count.
 	onDisk bool
+	// batch is the number of a batch after which this node's disk has the dots, or 0 if that is not known.
+	batch uint64
 	// isPerSite is set if only the members of this node's site count; see site_levels.go.
 	isPerSite bool
 	// lazySync means that it is enough for those members to have the dots in memory.
@@ -106,6 +108,9 @@ func newWaiter(t *table, ws []replica.Write, done []replica.Written, level kv.Ac
 // await registers a waiter, unless it is satisfied already.
 func (tr *ackTracker) await(w *waiter) {
 	w.began, w.counted, w.deadline = tr.now, tr.now, tr.now.Add(w.timeout)
+	if w.onDisk && !slices.ContainsFunc(w.dots, func(d waitDot) bool { return !d.p.isPersistent() || d.p.isPartial.Load() }) {
+		w.batch = tr.persister.nextBatch()
+	}
 	slices.SortStableFunc(w.dots, func(a, b waitDot) int { return catalogue.ComparePartitions(a.p.id, b.p.id) })
 	if tr.checkWaiter(w) {
 		return
@@ -187,7 +192,8 @@ func (tr *ackTracker) end(w *waiter, acked int, err error) {
 		return
 	}
 	w.over = true
-	tr.persister.whenDurable(func(failed error) { w.done(acked, cmp.Or(err, errUnsaved(failed), tr.checkCatalogueSaved(w))) })
+	batch := cmp.Or(w.batch, tr.persister.nextBatch())
+	tr.persister.whenSaved(batch, func(failed error) { w.done(acked, cmp.Or(err, errUnsaved(failed), tr.checkCatalogueSaved(w))) })
 }
 
 // errUnsaved converts the error of a failed disk batch into the writer's error. It returns nil for

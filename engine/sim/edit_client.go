@@ -252,7 +252,7 @@ func (x *editors) newEdit(b basis, mayDelete bool) *edit {
 	*d.contributionToChange(e.index) = contribution{times: 1, hasField: e.addsField}
 	x.maySetPrices(e, &d)
 	if x.w.usesPatches() {
-		d.padding = patchedPadding
+		d.padding = x.w.patchedPadding()
 	}
 	if x.w.profile.bulky && x.w.chance(0.3) {
 		d.padding = editPadding

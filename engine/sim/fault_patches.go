@@ -5,13 +5,12 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/engine/internal/replica"
 	"github.com/kvnode/kvnode/internal/base/format/patch"
 )
 
 const (
 	countPatchDamaged = "patch damaged"
-	// patchedPadding makes a document large enough for patches.
-	patchedPadding = 2 * patch.MinBytes
 	// damageChance is the share of the frames with a recent patch in which that is damaged.
 	damageChance = 0.03
 	// maxChecksums limits the recent documents whose patches the network recognizes.
@@ -20,6 +19,14 @@ const (
 
 // usesPatches reports whether all documents of the history are large, as they are in every other one.
 func (w *world) usesPatches() bool { return w.options.Edits && w.options.Seed/4%2 == 0 }
+
+// patchedPadding makes a document large enough for patches in frames, and in a quarter of those histories also on disk.
+func (w *world) patchedPadding() int {
+	if w.options.Seed/8%4 == 0 {
+		return replica.LargeObjectBytes
+	}
+	return 2 * patch.MinBytes
+}
 
 // noteDocument lets the network find the patches of a document by its checksum.
 func (net *network) noteDocument(value []byte) {

@@ -39,7 +39,7 @@ func (n *node) write() {
 	}
 	n.disk.known, n.disk.position = maps.Clone(n.known), n.position
 	n.disk.members, n.disk.gone = maps.Clone(n.members), maps.Clone(n.gone)
-	kept, changed := n.rep.Keep()
+	kept, changed := n.rep.Keep(nil)
 	if !changed {
 		return
 	}

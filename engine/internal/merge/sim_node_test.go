@@ -96,7 +96,7 @@ func yieldAll(disk map[string][]byte, prefix string, yield func(string, []byte) 
 }
 
 func (n *node) save() {
-	batch, changed := n.rep.Keep()
+	batch, changed := n.rep.Keep(nil)
 	if changed {
 		n.disk["s"] = batch.State
 	}

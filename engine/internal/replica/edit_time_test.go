@@ -117,7 +117,7 @@ func TestEditTimeIsStoredWithASoleVersion(t *testing.T) {
 			edit := offlineEdit(putOnDay(t, r, "base", 1000), "offline", 1003)
 			edit.Ends, edit.Tag = ends, 7
 			write(t, r, edit)
-			batch, _ := r.Keep()
+			batch, _ := r.Keep(nil)
 			restored, damage := replica.Restore(actor(1), replica.Options{}, batch.State, maps.All(map[string][]byte{"k": batch.Objects[0].Object}))
 			require.NoError(t, damage)
 			v := restored.Get("k")[0]

@@ -137,12 +137,19 @@ func MemoryOf(key string, vs []Version, o Options) (n int64) {
 
 // noteDirty adds a key that is about to change from old to next to the dirty set.
 func (r *Replica) noteDirty(key string, old, next []Version) {
-	before := len(r.dirty)
-	if r.dirty[key] = struct{}{}; len(r.dirty) > before {
-		r.dirtyBytes += dirtyKeyBytes + size(key, next)
-	} else {
+	replaces, isDirty := r.dirty[key]
+	if isDirty {
 		r.dirtyBytes = max(r.dirtyBytes+size(key, next)-size(key, old), 0)
+	} else {
+		r.dirtyBytes += dirtyKeyBytes + size(key, next)
 	}
+	if !isDirty && hasLargeValue(old) {
+		replaces = EarlierEdit
+	}
+	if replaces == EarlierEdit && !continuesLargeValue(old, next) {
+		replaces = RemovedObject
+	}
+	r.dirty[key] = replaces
 }
 
 // LogBytes returns the memory of the dot log.

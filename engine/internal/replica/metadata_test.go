@@ -29,7 +29,7 @@ func authorsOfKey(r *replica.Replica) (authors []*merge.Metadata) {
 func reopened(t *testing.T, r *replica.Replica) *replica.Replica {
 	t.Helper()
 	r.BeginKeeping()
-	batch, _ := r.Keep()
+	batch, _ := r.Keep(nil)
 	again, err := replica.Restore(r.Self(), replica.Options{}, batch.State, func(yield func(string, []byte) bool) {
 		yield(batch.Objects[0].Key, batch.Objects[0].Object)
 	})

@@ -4,8 +4,8 @@ import (
 	"encoding/binary"
 	"fmt"
 	"iter"
-	"maps"
 	"slices"
+	"strings"
 
 	"github.com/kvnode/kvnode/clock"
 )
@@ -48,13 +48,46 @@ type PersistBatch struct {
 type PersistedObject struct {
 	Key    string
 	Object []byte
+	// Replaces is set only for [PersistBatch].Objects.
+	Replaces Predecessor
+}
+
+// Predecessor describes what was last persisted of a key, for a caller that stores large objects as patches.
+type Predecessor uint8
+
+const (
+	// SmallObject means that nothing was persisted, or no large value.
+	SmallObject Predecessor = iota
+	// EarlierEdit is an object with a large value, which may remain on disk as the base of a patch.
+	EarlierEdit
+	// RemovedObject is an object with a large value, none of which may remain: the key has been deleted, has had a
+	// version erased, or is no longer large.
+	RemovedObject
+)
+
+// LargeObjectBytes is the size from which a value is large in that sense. It is part of the format.
+const LargeObjectBytes = 8 << 10
+
+// continuesLargeValue reports whether next is large, and has lost no version of old to an erasure. That would
+// remove the version that was created first. old must not be empty.
+func continuesLargeValue(old, next []Version) bool {
+	return hasLargeValue(next) && OldestProvenance(next).Created() <= OldestProvenance(old).Created()
+}
+
+func hasLargeValue(vs []Version) bool {
+	for i := range vs {
+		if len(vs[i].Value) >= LargeObjectBytes {
+			return true
+		}
+	}
+	return false
 }
 
 // BeginKeeping starts tracking changes and marks every existing key as dirty.
 func (r *Replica) BeginKeeping() {
 	r.NoteChanges()
 	for _, key := range r.ToKeep() {
-		r.dirty[key] = struct{}{}
+		r.dirty[key] = SmallObject
 	}
 }
 
@@ -62,7 +95,7 @@ func (r *Replica) BeginKeeping() {
 // those itself, using ToKeep and KeepKey. The records of edits and the receipts are few, and all
 // become dirty.
 func (r *Replica) NoteChanges() {
-	r.dirty, r.isStateDirty = map[string]struct{}{}, true
+	r.dirty, r.isStateDirty = map[string]Predecessor{}, true
 	r.threeWay.edits.TrackChanges(true, true)
 	r.threeWay.edits.ResetStoredIDs()
 	r.threeWay.receipts.TrackChanges(true, true)
@@ -81,10 +114,12 @@ func (r *Replica) ToKeep() []string {
 }
 
 // KeepKey encodes the current state of a key.
-func (r *Replica) KeepKey(key string) PersistedObject {
-	o := PersistedObject{Key: key}
+func (r *Replica) KeepKey(key string) PersistedObject { return r.keepKey(nil, key) }
+
+func (r *Replica) keepKey(a *Arena, key string) PersistedObject {
+	o := PersistedObject{Key: key, Replaces: r.dirty[key]}
 	if e, ok := r.objects.get(key); ok {
-		o.Object = r.appendObject(nil, e)
+		o.Object = a.Take(r.appendObject(a.Room(), e))
 	}
 	return o
 }
@@ -106,16 +141,25 @@ func (r *Replica) IsUnkept() bool {
 }
 
 // Keep returns what has changed since the last call and clears the dirty set. changed is false if
-// nothing has.
-func (r *Replica) Keep() (out PersistBatch, changed bool) {
+// nothing has. The encodings are in the arena, which may be nil.
+func (r *Replica) Keep(a *Arena) (out PersistBatch, changed bool) {
 	if !r.IsUnkept() {
 		return PersistBatch{}, false
 	}
-	out = PersistBatch{State: r.appendState(nil), Objects: make([]PersistedObject, 0, len(r.dirty)), Records: r.keepReceipts(r.keepRecords()), IDs: r.keepIDs()}
-	for _, key := range slices.Sorted(maps.Keys(r.dirty)) {
-		out.Objects = append(out.Objects, r.KeepKey(key))
+	out.State = a.Take(r.appendState(a.Room()))
+	out.Records = r.keepReceipts(r.keepRecords(a))
+	out.IDs = r.keepIDs()
+	out.Objects = make([]PersistedObject, 0, len(r.dirty))
+	for key := range r.dirty {
+		out.Objects = append(out.Objects, r.keepKey(a, key))
 	}
-	r.dirty, r.isStateDirty = map[string]struct{}{}, false // a cleared map would keep its memory
+	slices.SortFunc(out.Objects, func(a, b PersistedObject) int { return strings.Compare(a.Key, b.Key) })
+	const maxReusedKeys = 8 // a cleared map keeps its memory
+	if len(r.dirty) > maxReusedKeys {
+		r.dirty = map[string]Predecessor{}
+	}
+	clear(r.dirty)
+	r.isStateDirty = false
 	r.dirtyBytes = 0
 	return out, true
 }
@@ -215,7 +259,7 @@ func RestoreWith(
 			return nil, damage
 		}
 	} else {
-		r.dirty, r.threeWay.wasOn = map[string]struct{}{}, state[1]&flagStoresIDs != 0
+		r.dirty, r.threeWay.wasOn = map[string]Predecessor{}, state[1]&flagStoresIDs != 0
 		r.threeWay.edits.TrackChanges(true, false)
 		r.threeWay.receipts.TrackChanges(true, false)
 	}

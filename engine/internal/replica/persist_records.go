@@ -57,14 +57,14 @@ func (d *dependentRecords) remove(key string, dot clock.Dot) {
 func (r *Replica) HasStoredDependentRecords() bool { return r.dependents.wereStored }
 
 // keepRecords encodes the records that have changed, and those that depend on a dirty key.
-func (r *Replica) keepRecords() (out []PersistedObject) {
+func (r *Replica) keepRecords(a *Arena) (out []PersistedObject) {
 	mustBeWhole := r.markDependents()
 	for _, c := range r.threeWay.edits.TakeChanges() {
 		r.dependents.remove(c.Key, c.Dot)
 		actor := c.Dot.Actor.Bytes()
 		o := PersistedObject{Key: string(binary.BigEndian.AppendUint64(actor[:], c.Dot.Counter))}
 		if record, ok := c.Record(); ok {
-			o.Object = r.encodeRecord(c.Key, record, r.storesPatches && !mustBeWhole[c.Dot])
+			o.Object = a.Take(r.appendRecord(a.Room(), c.Key, record, r.storesPatches && !mustBeWhole[c.Dot]))
 		}
 		out = append(out, o)
 	}
@@ -105,7 +105,7 @@ func (r *Replica) storedSource(key string) *merge.Version {
 	return nil
 }
 
-func (r *Replica) encodeRecord(key string, record merge.Record, mayDepend bool) []byte {
+func (r *Replica) appendRecord(b []byte, key string, record merge.Record, mayDepend bool) []byte {
 	r.objects.hasMetadata = r.objects.hasMetadata || record.Author != nil
 	p := Packed{Key: key, Records: []merge.Record{record}}
 	// A long history that moves to a new disk must not be written all at once when its key next changes.
@@ -117,7 +117,7 @@ func (r *Replica) encodeRecord(key string, record merge.Record, mayDepend bool) 
 	if p.source != nil {
 		r.dependents.add(key, record.Dot)
 	}
-	return r.appendForDisk(nil, Delta{Objects: []Packed{p}})
+	return r.appendForDisk(b, Delta{Objects: []Packed{p}})
 }
 
 // currentValues implements Sources for stored records.

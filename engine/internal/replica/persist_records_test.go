@@ -29,7 +29,7 @@ func TestStoredRecordsSurviveEveryChangeOfTheirKey(t *testing.T) {
 		}
 		put(t, r, "k", string(values[i]))
 		r.StorePatches()
-		batch, _ := r.Keep()
+		batch, _ := r.Keep(nil)
 		objects["k"] = batch.Objects[0].Object
 		for _, o := range batch.Records {
 			records[o.Key] = o.Object
@@ -80,7 +80,7 @@ func TestStoredRecordMayDependOnASiblingOfAnotherNode(t *testing.T) {
 	put(t, a, "k", string(doc))
 	put(t, b, "k", string(drawing.Move(doc, 0)))
 	send(t, b, a)
-	batch, _ := a.Keep()
+	batch, _ := a.Keep(nil)
 	restored, err := replica.Restore(a.Self(), replica.Options{HasTags: true}, batch.State, maps.All(map[string][]byte{"k": batch.Objects[0].Object}))
 	require.NoError(t, err)
 	require.Len(t, batch.Records, 2)

@@ -19,7 +19,7 @@ type store struct {
 
 // keep persists r's changes and returns the number of keys written.
 func (s *store) keep(r *replica.Replica) int {
-	kept, changed := r.Keep()
+	kept, changed := r.Keep(nil)
 	if !changed {
 		return 0
 	}
@@ -105,7 +105,7 @@ func TestTornSnapshotIsDetected(t *testing.T) {
 	put(t, r, "k", "1")
 	s := kept(r)
 	put(t, r, "k", "2")
-	later, _ := r.Keep()
+	later, _ := r.Keep(nil)
 	_, err := replica.Restore(r.Self(), replica.Options{}, later.State, maps.All(s.objects))
 	require.ErrorContains(t, err, "sum")
 }

@@ -110,7 +110,7 @@ func TestReceiptsAreStoredAndCountedButNotAudited(t *testing.T) {
 	require.Equal(t, a.Receipts().Bytes(), a.Memory().Data)
 
 	a.BeginKeeping()
-	batch, _ := a.Keep()
+	batch, _ := a.Keep(nil)
 	again, err := replica.Restore(a.Self(), replica.Options{}, batch.State, maps.All(map[string][]byte{}))
 	require.NoError(t, err)
 	for _, o := range batch.Records {
@@ -120,7 +120,7 @@ func TestReceiptsAreStoredAndCountedButNotAudited(t *testing.T) {
 	require.False(t, again.IsUnkept())
 
 	again.Receipts().DropBelow(receipt.Watermarks{{User: "shop"}: 3})
-	removed, _ := again.Keep()
+	removed, _ := again.Keep(nil)
 	require.Equal(t, []replica.PersistedObject{{Key: batch.Records[0].Key}, {Key: batch.Records[1].Key}}, removed.Records)
 	require.Zero(t, again.Memory().Data)
 }

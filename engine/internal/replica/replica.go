@@ -99,11 +99,11 @@ type Replica struct {
 	outbox     outbox
 	watermarks map[clock.Actor]*clock.Clock // what each other member is known to have
 
-	dirty         map[string]struct{} // keys changed since Keep; nil if changes are not tracked
-	dirtyBytes    int64               // size of those keys and their values
-	isStateDirty  bool                // the clock or its metadata has changed since Keep
-	outdated      []uint64            // hashes of keys; see spill_contexts.go
-	restoredClock *clock.Clock        // the clock at Restore, until all members cover it
+	dirty         map[string]Predecessor // keys changed since Keep; nil if changes are not tracked
+	dirtyBytes    int64                  // size of those keys and their values
+	isStateDirty  bool                   // the clock or its metadata has changed since Keep
+	outdated      []uint64               // hashes of keys; see spill_contexts.go
+	restoredClock *clock.Clock           // the clock at Restore, until all members cover it
 	// newestRestored is the result of NewestRestored.
 	newestRestored clock.Timestamp
 

@@ -61,7 +61,7 @@ func (r *Replica) spilledSize(key string) int {
 
 // SkipSpilled follows BeginKeeping if the caller has already persisted the keys whose values are out of memory.
 func (r *Replica) SkipSpilled() {
-	maps.DeleteFunc(r.dirty, func(key string, _ struct{}) bool { return r.spilledCell(key) != nil })
+	maps.DeleteFunc(r.dirty, func(key string, _ Predecessor) bool { return r.spilledCell(key) != nil })
 }
 
 // IsStored reports whether the replica has anything of a key. It is read-only.

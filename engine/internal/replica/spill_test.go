@@ -123,7 +123,7 @@ func TestAnUnsavedOrCorruptValueStays(t *testing.T) {
 	sp.write(r, "k", make([]byte, 512))
 	_, mayLeave := r.Spillable("k", 1)
 	require.False(t, mayLeave)
-	r.Keep()
+	r.Keep(nil)
 	r.Get("k")[0].Value[0] ^= 1
 	require.False(t, sp.spill(r, "k"))
 }
@@ -133,7 +133,7 @@ func TestStrippingManyContextsLoadsNothingAndSurvivesACrash(t *testing.T) {
 	sp, disk := newSpiller(t), map[string][]byte{}
 	from, to := sp.newReplica(1), sp.newReplica(2)
 	keep := func(r *replica.Replica) (state []byte) {
-		batch, _ := r.Keep()
+		batch, _ := r.Keep(nil)
 		for _, o := range batch.Objects {
 			disk[o.Key] = o.Object
 		}

@@ -98,7 +98,7 @@ func TestStoredRecordHasItsBaseAsAPatch(t *testing.T) {
 	require.False(t, a.HasStoredPatches())
 	a.StorePatches()
 	put(t, a, "k", string(drawing.Move(doc, 0)))
-	batch, _ := a.Keep()
+	batch, _ := a.Keep(nil)
 	require.True(t, a.HasStoredPatches())
 	require.Less(t, len(batch.Records[0].Object), len(doc)+150)
 
@@ -153,7 +153,7 @@ func TestHistoryOfPatchesMovesToDiskInSeveralBatches(t *testing.T) {
 	}
 	a.BeginKeeping()
 	stored := map[string]bool{}
-	for batch, isChanged := a.Keep(); isChanged; batch, isChanged = a.Keep() {
+	for batch, isChanged := a.Keep(nil); isChanged; batch, isChanged = a.Keep(nil) {
 		require.Less(t, len(batch.Records), numEdits/3)
 		for _, r := range batch.Records {
 			stored[r.Key] = r.Object != nil

@@ -33,8 +33,8 @@ import (
 //
 // Handlers see whole values even if those travel as patches, so no result depends on whether a patch was used.
 // Rejected: replicating operations, as CRDTs do, because each type of data would need its own. Chains of patches on
-// disk were rejected too, because one damaged record would lose the later values. So a key's current value is always
-// stored whole.
+// disk were rejected too, because one damaged record would lose the later values. So a key's current value is stored
+// whole, or as one patch against an earlier one.
 
 // MinBytes is the size of the smallest value for which callers should try a patch.
 const MinBytes = 512
