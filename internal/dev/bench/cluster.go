@@ -54,7 +54,7 @@ type cluster interface {
 // newCluster returns the cluster of the site's system, still without members.
 func newCluster(s *site) cluster {
 	switch s.System {
-	case redisSystem:
+	case redisSystem, syncedRedisSystem:
 		return &redisCluster{site: s}
 	case etcdSystem: // its cheapest read, and as much as the others promise
 		return &etcdCluster{site: s, reading: []etcd.OpOption{etcd.WithSerializable()}}
@@ -66,8 +66,10 @@ func newCluster(s *site) cluster {
 		return &replicaCluster{site: s}
 	case respSystem:
 		return &respCluster{site: s}
-	case natsSystem:
+	case natsSystem, syncedNATSSystem:
 		return &natsCluster{site: s}
+	case memoryApartSystem, plainSystem, plainAllSystem, documentsSystem, historySystem, strongApartSystem:
+		return newApartCluster(s)
 	case mapSystem:
 		return new(shardedMap)
 	default:

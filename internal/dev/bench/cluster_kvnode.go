@@ -33,7 +33,7 @@ type kvnodeCluster struct {
 func (c *kvnodeCluster) grow(ctx context.Context) error {
 	err := c.add(ctx, false)
 	if err == nil && len(c.clients) == 1 {
-		_, err = c.clients[0].CreateTable(ctx, table, kv.TableOptions{})
+		_, err = c.clients[0].CreateTable(ctx, table, tableOptionsOf(c.site.System))
 	}
 	return err
 }
@@ -70,7 +70,7 @@ func (c *kvnodeCluster) start(ctx context.Context, cfg kvnode.Config) (err error
 	if cfg.DataDir != "" {
 		args = append(args, "--data", cfg.DataDir)
 	}
-	if c.site.System != diskSystem {
+	if !isOnDisk(c.site.System) {
 		args, cfg.Storage = append(args, "--storage", "memory"), kvnode.InMemory
 	}
 	switch system := c.site.System; {
@@ -81,8 +81,8 @@ func (c *kvnodeCluster) start(ctx context.Context, cfg kvnode.Config) (err error
 	case system == togetherSystem:
 		_, err = kvnode.Open(context.WithoutCancel(ctx), cfg)
 		return err
-	case system == diskSystem:
-		args = append(args, "--data", filepath.Join(c.site.dir, cfg.Name), "--storage", "disc")
+	case isOnDisk(system):
+		args = append(args, "--data", filepath.Join(c.site.dir, cfg.Name))
 	}
 	return c.site.serve(ctx, cfg.HTTP, c.site.Programs.KVNode, append(args, c.flags...)...)
 }
@@ -126,10 +126,17 @@ func (c *kvnodeCluster) put(ctx context.Context, key string, value []byte, level
 	default:
 		written, err = c.clients[0].Put(ctx, table, []kv.KV{{Key: key, Value: value}}, rest.WithAck(level))
 	}
-	if want := copiesAt(level, len(c.clients)); err == nil && written.Acked < want {
+	if err != nil {
+		return err
+	}
+	return c.checkCopies(written, level)
+}
+
+func (c *kvnodeCluster) checkCopies(written kv.Written, level kv.AckLevel) error {
+	if want := copiesAt(level, len(c.clients)); written.Acked < want {
 		return fmt.Errorf("%d of %d nodes confirmed", written.Acked, want)
 	}
-	return err
+	return nil
 }
 
 func (c *kvnodeCluster) get(ctx context.Context, member int, key string) ([]byte, error) {

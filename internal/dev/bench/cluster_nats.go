@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -13,8 +14,8 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// natsCluster has a JetStream key-value bucket in memory, with a replica at each server. As with
-// etcd, member 0 is the leader, and its clients share a connection, which batches their requests.
+// natsCluster has a JetStream key-value bucket with a replica at each server: in memory, or in files that are
+// synced for each write. As with etcd, member 0 is the leader, and its clients share a connection, which batches their requests.
 type natsCluster struct {
 	site    *site
 	routes  []string
@@ -49,10 +50,13 @@ func (c *natsCluster) start(ctx context.Context) error {
 		return err
 	}
 	name := fmt.Sprint("n", len(c.clients))
-	args := []string{
-		"--name", name, "--addr", loopback, "--port", portOf(addr),
-		"--jetstream", "--store_dir", filepath.Join(c.site.dir, name),
+	// No flag sets the interval, which applies only to buckets in files.
+	config := filepath.Join(c.site.dir, name+".conf")
+	settings := fmt.Appendf(nil, "jetstream { store_dir: %q, sync_interval: always }\n", filepath.Join(c.site.dir, name))
+	if err := os.WriteFile(config, settings, 0o600); err != nil {
+		return err
 	}
+	args := []string{"--config", config, "--name", name, "--addr", loopback, "--port", portOf(addr)}
 	if len(c.routes) > 1 {
 		args = append(args, "--cluster_name", table, "--cluster", c.routes[len(c.clients)],
 			"--routes", strings.Join(c.routes, ","))
@@ -71,6 +75,9 @@ func (c *natsCluster) start(ctx context.Context) error {
 
 func (c *natsCluster) openBucket(ctx context.Context) error {
 	cfg := jetstream.KeyValueConfig{Bucket: table, Storage: jetstream.MemoryStorage, Replicas: len(c.clients)}
+	if c.site.System == syncedNATSSystem {
+		cfg.Storage = jetstream.FileStorage
+	}
 	if _, err := c.clients[0].CreateKeyValue(ctx, cfg); err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strconv"
 	"strings"
 
@@ -15,7 +16,7 @@ local sum = (redis.call('GET', KEYS[1]) or 0) + ARGV[1]
 redis.call('SET', KEYS[1], sum)
 return sum`
 
-// redisCluster is a primary and its replicas, without snapshots or a log on disk.
+// redisCluster is a primary and its replicas, without snapshots. Each has a log on disk only in syncedRedisSystem.
 type redisCluster struct {
 	site    *site
 	clients []redisClient
@@ -28,10 +29,13 @@ func (c *redisCluster) grow(ctx context.Context) error {
 		return err
 	}
 	args := []string{
-		"--bind", loopback, "--port", portOf(addr), "--dir", c.site.dir, "--save", "", "--appendonly", "no",
+		"--bind", loopback, "--port", portOf(addr), "--dir", c.site.dir, "--save", "",
 		// The primary starts syncing a new replica without delay, the replica loads the data
 		// without a temporary file, and a slow replica is never disconnected.
 		"--repl-diskless-sync-delay", "0", "--repl-diskless-load", "on-empty-db", "--client-output-buffer-limit", "replica 0 0 0",
+	}
+	if c.site.System == syncedRedisSystem {
+		args = append(args, "--appendonly", "yes", "--appendfsync", "always", "--appenddirname", fmt.Sprint("log-", len(c.clients)))
 	}
 	if len(c.clients) > 0 {
 		args = append(args, "--replicaof", loopback, portOf(c.clients[0].addr))

@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"encoding/hex"
 	"fmt"
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 
 	"golang.org/x/sync/errgroup"
 
@@ -47,6 +49,42 @@ type data struct {
 	// serials are those of the last confirmed write of each key, 0 for fill's. It is nil where
 	// writers share keys, and any of them may have been the last.
 	serials []uint64
+	// isJSON makes the values JSON objects instead of random bytes.
+	isJSON bool
+}
+
+func (d data) newValue() []byte {
+	if d.isJSON {
+		return newJSONValue(d.size)
+	}
+	return newValue(d.size)
+}
+
+// label is the function label, for either form of value.
+func (d data) label(value []byte, key int, serial uint64) []byte {
+	if !d.isJSON {
+		return label(value, key, serial)
+	}
+	var plain [16]byte
+	label(plain[:], key, serial)
+	hex.Encode(value[jsonKeyAt:], plain[:8])
+	hex.Encode(value[jsonSerialAt:], plain[8:])
+	return value
+}
+
+// labelOf returns what label has written into a value of the right size.
+func (d data) labelOf(value []byte) (key, serial uint64) {
+	if !d.isJSON {
+		return binary.BigEndian.Uint64(value), binary.BigEndian.Uint64(value[8:])
+	}
+	number := func(at int) uint64 {
+		n, err := strconv.ParseUint(string(value[at:at+16]), 16, 64)
+		if err != nil {
+			return math.MaxUint64 // which no key and no write has
+		}
+		return n
+	}
+	return number(jsonKeyAt), number(jsonSerialAt)
 }
 
 // fill writes all keys and waits until the members have them.
@@ -58,7 +96,7 @@ func (d data) fill(ctx context.Context, s *site) error {
 		g.Go(func() error {
 			batch := make([]kv.KV, min(step, d.keys-from))
 			for i := range batch {
-				batch[i] = kv.KV{Key: keyOf(from + i), Value: label(newValue(d.size), from+i, 0)}
+				batch[i] = kv.KV{Key: keyOf(from + i), Value: d.label(d.newValue(), from+i, 0)}
 			}
 			return s.cluster.fill(ctx, batch)
 		})
@@ -71,10 +109,12 @@ func (d data) fill(ctx context.Context, s *site) error {
 
 // check holds a value that was read against its key.
 func (d data) check(key int, value []byte) error {
-	if len(value) != d.size || binary.BigEndian.Uint64(value) != uint64(key) {
-		return wrongResultf("%s has a wrong value of %d bytes", keyOf(key), len(value))
+	if len(value) == d.size {
+		if labelled, _ := d.labelOf(value); labelled == uint64(key) {
+			return nil
+		}
 	}
-	return nil
+	return wrongResultf("%s has a wrong value of %d bytes", keyOf(key), len(value))
 }
 
 // verify waits until all members have the last write of each key of a sample.
@@ -97,10 +137,11 @@ func (d data) verifyKey(ctx context.Context, s *site, key int) error {
 		if err == nil {
 			err = d.check(key, value)
 		}
-		switch {
-		case err != nil:
+		if err != nil {
 			return fmt.Errorf("member %d: %w", member, err)
-		case d.serials != nil && binary.BigEndian.Uint64(value[8:]) != d.serials[key]:
+		}
+		switch _, serial := d.labelOf(value); {
+		case d.serials != nil && serial != d.serials[key]:
 			return wrongResultf("member %d lacks the last write of %s", member, keyOf(key))
 		case member == 0:
 			first = value

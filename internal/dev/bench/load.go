@@ -20,6 +20,7 @@ type load struct {
 	keys             int // default loadKeys
 	level            kv.AckLevel
 	oneCore          bool
+	isJSON           bool
 	seed             uint64 // of the sequences of keys
 }
 
@@ -59,7 +60,7 @@ func (l load) prepare(ctx context.Context, s *site) error {
 	if err := s.growTo(ctx, l.members); err != nil {
 		return err
 	}
-	d := data{size: cmp.Or(l.size, usualSize)}
+	d := data{size: cmp.Or(l.size, usualSize), isJSON: l.isJSON}
 	d.keys = max(l.clients, cmp.Or(l.keys, min(s.keys(loadKeys), loadBytes/d.size)))
 	if l.reads == 0 {
 		d.serials = make([]uint64, d.keys)
@@ -95,7 +96,7 @@ func (l load) operations(ctx context.Context, c cluster, d data) []operation {
 	}
 	operations := make([]operation, l.clients)
 	for client := range operations {
-		random, value, serial := rand.New(rand.NewPCG(uint64(client), l.seed)), newValue(d.size), l.seed<<32
+		random, value, serial := rand.New(rand.NewPCG(uint64(client), l.seed)), d.newValue(), l.seed<<32
 		operations[client] = func() error {
 			key := pick(client, random)
 			if random.IntN(100) < l.reads {
@@ -109,7 +110,7 @@ func (l load) operations(ctx context.Context, c cluster, d data) []operation {
 			if d.serials != nil {
 				d.serials[key] = serial
 			}
-			return c.put(ctx, keys[key], label(value, key, serial), l.level)
+			return c.put(ctx, keys[key], d.label(value, key, serial), l.level)
 		}
 	}
 	return operations

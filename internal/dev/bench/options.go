@@ -31,7 +31,7 @@ type options struct {
 func parseOptions(args []string, talk io.Writer) (o options, err error) {
 	f := flag.NewFlagSet("bench", flag.ContinueOnError)
 	f.SetOutput(talk)
-	f.StringVar(&o.Only, "only", "*", "`rows` to run, with commas and *; 'published' is what the pages need, and 'targets' what the table of targets needs; some rows run only if named, as by 'strong-*', 'function-*', 'shards-*', 'resp-*', 'document-*', 'app-*', 'shop-*' or 'replica-*'")
+	f.StringVar(&o.Only, "only", "*", "`rows` to run, with commas and *; 'published' is what the pages need, and 'targets' what the table of targets needs; some rows run only if named, as by 'durable-*', 'strong-*', 'function-*', 'shards-*', 'resp-*', 'document-*', 'app-*', 'shop-*' or 'replica-*'")
 	f.StringVar(&o.Systems, "systems", "*", "`systems` to run, with commas and *")
 	f.IntVar(&o.Rounds, "rounds", 7, "how often each system is measured; slow rows have fewer rounds")
 	f.IntVar(&o.Tries, "tries", 1, "how often a trial is tried until it has failed; more are for machines that stall")
@@ -51,7 +51,7 @@ func parseOptions(args []string, talk io.Writer) (o options, err error) {
 	f.StringVar(&o.Programs.Shops, "shops", "", "`folder` with the shop's plugin as typescript.wasm, go.wasm and rust.wasm (default: built from testdata/shop)")
 	f.StringVar(&o.Base, "base", "", "`folders` with the binaries kvnode and bench of other commits to compare with, with commas")
 	f.BoolVar(&o.TwinsOnly, "twins-only", false, "leave out the peers, and the trials that no base has")
-	f.StringVar(&o.Publish, "publish", "", "root `folder` of the repository whose pages get the figures; needs -only published, 'app-*', 'shop-*' or 'document-100k-*', or -from")
+	f.StringVar(&o.Publish, "publish", "", "root `folder` of the repository whose pages get the figures; needs -only published, 'durable-*', 'app-*', 'shop-*' or 'document-100k-*', or -from")
 	f.StringVar(&o.From, "from", "", "`file` of -json to report and publish, instead of measuring")
 	f.BoolVar(&o.Partial, "partial", false, "publish even if rows have failed, are missing or were scaled; the pages say so")
 	switch err := f.Parse(args); {
@@ -106,7 +106,7 @@ func (o options) trials(ctx context.Context) ([]trial, error) {
 // isOptional reports whether a row, or a pattern of rows, is about one of the features beyond eventual tables.
 // These rows take minutes, so only such a pattern selects them.
 func isOptional(name string) bool {
-	return slices.ContainsFunc([]string{strongPrefix, functionPrefix, replicaPrefix, shardPrefix, respPrefix, documentPrefix, appPrefix, shopTrialPrefix}, func(prefix string) bool {
+	return slices.ContainsFunc([]string{durablePrefix, strongPrefix, functionPrefix, replicaPrefix, shardPrefix, respPrefix, documentPrefix, appPrefix, shopTrialPrefix}, func(prefix string) bool {
 		return strings.HasPrefix(name, prefix)
 	})
 }

@@ -40,13 +40,16 @@ type separateTable struct {
 	page, marker, section string
 	trials                func(options) []trial
 	text                  func(publication) string
+	// headline is nil, or the text between the same markers in README.md.
+	headline func(publication) string
 }
 
 func separateTables() []separateTable {
 	return []separateTable{
-		{performancePage, "app", appSection, appTrials, func(p publication) string { return p.peerTable(appSummary()) }},
-		{performancePage, "documents", largeDocumentSection, largeDocumentTrials, func(p publication) string { return p.peerTable(largeDocumentSummary()) }},
-		{rulesPage, "shop", shopSection, shopTrials, publication.shopTable},
+		{performancePage, "durable", durableSection, durableTrials, func(p publication) string { return p.peerTable(durableSummary()) }, publication.writesHeadline},
+		{performancePage, "app", appSection, appTrials, func(p publication) string { return p.peerTable(appSummary()) }, nil},
+		{performancePage, "documents", largeDocumentSection, largeDocumentTrials, func(p publication) string { return p.peerTable(largeDocumentSummary()) }, publication.editsHeadline},
+		{rulesPage, "shop", shopSection, shopTrials, publication.shopTable, nil},
 	}
 }
 
@@ -66,7 +69,7 @@ func newPublication(r report) publication {
 		}
 	}
 	p.pair()
-	for _, c := range slices.Concat(appSummary(), largeDocumentSummary(), mergingSummary(), loadSummary(), costSummary()) {
+	for _, c := range slices.Concat(durableSummary(), appSummary(), largeDocumentSummary(), mergingSummary(), loadSummary(), costSummary()) {
 		for _, id := range append(c.others(), c.trialID) {
 			if res := p.result(id); res.Rounds > 0 && !res.has(c.metric) {
 				p.gaps = append(p.gaps, fmt.Sprintf("%s on %s lacks the figure %s", id.Row, id.System, c.metric))
@@ -104,20 +107,23 @@ func (p publication) publish(root string, allowsGaps bool) error {
 	}
 	performance, performanceErr := fillPage(root, performancePage, map[string]string{
 		"run":       "\n" + p.notice() + p.provenance(),
+		"durable":   p.peerTable(durableSummary()),
 		"app":       p.peerTable(appSummary()),
 		"merging":   p.peerTable(mergingSummary()),
 		"documents": p.peerTable(largeDocumentSummary()),
 		"loads":     p.peerTable(loadSummary()),
 		"costs":     p.costTable(),
 	})
-	front, frontErr := fillPage(root, frontPage, map[string]string{"speed": p.notice() + p.headlines()})
+	front, frontErr := fillPage(root, frontPage, map[string]string{"durable": p.notice() + p.writesHeadline(), "documents": p.editsHeadline()})
 	rules, rulesErr := fillPage(root, rulesPage, map[string]string{"shop": p.shopTable() + p.notice() + p.provenance()})
 	typing, typingErr := typingSection(root)
 	if err := errors.Join(performanceErr, frontErr, rulesErr, typingErr); err != nil {
 		return err
 	}
-	write := func(name, text string) error { return os.WriteFile(filepath.Join(root, name), []byte(text), 0o644) }
-	return errors.Join(write(resultsPage, p.results()+typing), write(performancePage, performance), write(frontPage, front), write(rulesPage, rules))
+	return errors.Join(
+		writePage(root, resultsPage, p.results()+typing), writePage(root, performancePage, performance),
+		writePage(root, frontPage, front), writePage(root, rulesPage, rules),
+	)
 }
 
 // typingSection returns the end of the present RESULTS.md, from the heading of internal/dev/bench/typing's figures.
@@ -135,7 +141,20 @@ func (p publication) publishTable(root string) error {
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(root, p.only.page), []byte(filled), 0o644)
+	if p.only.headline != nil {
+		front, err := fillPage(root, frontPage, map[string]string{p.only.marker: p.notice() + p.only.headline(p)})
+		if err != nil {
+			return err
+		}
+		if err := writePage(root, frontPage, front); err != nil {
+			return err
+		}
+	}
+	return writePage(root, p.only.page, filled)
+}
+
+func writePage(root, name, text string) error {
+	return os.WriteFile(filepath.Join(root, name), []byte(text), 0o644)
 }
 
 // fillPage returns a page with each text between its markers, <!--NAME--> and <!--/-->.

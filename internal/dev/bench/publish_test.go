@@ -83,24 +83,31 @@ func publishFrom(t *testing.T, r report, root string, flags ...string) error {
 
 func TestTheSummaryFollowsFromTheFigures(t *testing.T) {
 	measured := map[trialID][]float64{
-		{"document-spread-1k", httpSystem}:      {200, 210, 190},
-		{"document-spread-1k", automergeSystem}: {2500, 2500, 2500},
-		{"document-spread-1k", yjsSystem}:       {50, 50, 50},
-		{"put-all-64", httpSystem}:              {10_000, 12_000, 11_000},
-		{"put-all-64", setSystem}:               {60_000, 20_000, 45_000}, // one round of three is slower than Redis
-		{"put-all-64", redisSystem}:             {30_000, 30_000, 30_000},
-		{"put-all-64", natsSystem}:              {10_000, 11_000, 10_500},
-		{"put-all-1", httpSystem}:               {400, 400, 400},
-		{"put-all-1", redisSystem}:              {100, 125, 80},
-		{"put-all-1", natsSystem}:               {800, 800, 800},
-		{"strong-put-64-64b", strongHTTPSystem}: {6000, 6000, 6000},
-		{"strong-put-64-64b", etcdGRPCSystem}:   {3000, 2000, 4000},
-		{"memory", httpSystem}:                  {120},
-		{"memory", redisSystem}:                 {80},
-		{"heal-conflicts", togetherSystem}:      {35, 36, 30},
-		{"heal-plain", togetherSystem}:          {10, 10, 10},
+		{"document-spread-1k", httpSystem}:        {200, 210, 190},
+		{"document-spread-1k", automergeSystem}:   {2500, 2500, 2500},
+		{"document-spread-1k", yjsSystem}:         {50, 50, 50},
+		{"durable-64", plainAllSystem}:            {9000, 9000, 9000},
+		{"durable-64", documentsSystem}:           {7000, 7000, 7000},
+		{"durable-64", etcdSystem}:                {4000, 4500, 5000},
+		{"durable-64", syncedNATSSystem}:          {9000, 9500, 8500},
+		{"durable-64", syncedRedisSystem}:         {14_000, 15_000, 16_000},
+		{"document-100k-spread", diskSystem}:      {3000, 3000, 3000},
+		{"document-100k-spread", automergeSystem}: {1000, 1000, 1000},
+		{"put-all-64", httpSystem}:                {10_000, 12_000, 11_000},
+		{"put-all-64", setSystem}:                 {60_000, 20_000, 45_000}, // one round of three is slower than Redis
+		{"put-all-64", redisSystem}:               {30_000, 30_000, 30_000},
+		{"put-all-64", natsSystem}:                {10_000, 11_000, 10_500},
+		{"put-all-1", httpSystem}:                 {400, 400, 400},
+		{"put-all-1", redisSystem}:                {100, 125, 80},
+		{"put-all-1", natsSystem}:                 {800, 800, 800},
+		{"strong-put-64-64b", strongHTTPSystem}:   {6000, 6000, 6000},
+		{"strong-put-64-64b", etcdGRPCSystem}:     {3000, 2000, 4000},
+		{"memory", httpSystem}:                    {120},
+		{"memory", redisSystem}:                   {80},
+		{"heal-conflicts", togetherSystem}:        {35, 36, 30},
+		{"heal-plain", togetherSystem}:            {10, 10, 10},
 	}
-	root := repositoryWith(t, "<!--run-->old<!--/-->\n<!--app--><!--/-->\n<!--merging--><!--/-->\n<!--documents--><!--/-->\n<!--loads--><!--/-->\n<!--costs--><!--/-->\n", "Speed. <!--speed--><!--/--> More.\n")
+	root := repositoryWith(t, "<!--run-->old<!--/-->\n<!--durable--><!--/-->\n<!--app--><!--/-->\n<!--merging--><!--/-->\n<!--documents--><!--/-->\n<!--loads--><!--/-->\n<!--costs--><!--/-->\n", "Speed. <!--durable--><!--/--> <!--documents--><!--/--> More.\n")
 	require.NoError(t, publishFrom(t, madeUpRun(t, func(id trialID) []float64 { return measured[id] }), root, "-partial"))
 	const golden = "testdata/summary.golden"
 	got := readPage(t, root, frontPage) + readPage(t, root, performancePage)

@@ -25,6 +25,7 @@ func publishedSet() []selection {
 		{rows: "handler-profile"},
 		{rows: "edit-*", maxRounds: 3},
 
+		{rows: "durable-*"},
 		{rows: "app-*"},
 		{rows: "shop-*"},
 

@@ -49,7 +49,7 @@ const usualSize = 100
 func allTrials(o options) []trial {
 	return slices.Concat(
 		loneTrials(o), largeTrials(o), writeTrials(), readTrials(), sizeTrials(), floorTrials(), healTrials(o), lifeTrials(o),
-		strongTrials(), functionTrials(), replicaTrials(), shardTrials(), respTrials(), documentTrials(o), appTrials(o), shopTrials(o),
+		durableTrials(o), strongTrials(), functionTrials(), replicaTrials(), shardTrials(), respTrials(), documentTrials(o), appTrials(o), shopTrials(o),
 	)
 }
 

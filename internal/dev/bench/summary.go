@@ -172,20 +172,26 @@ func (p publication) costTable() string {
 	return out.String() + "\n"
 }
 
-// headlines are the sentences of README.md, indented as a list item.
-func (p publication) headlines() string {
-	beside := func(row, system string, m metric, peer string) string {
-		return p.outcome(withPeers("", row, system, m), trialID{row, peer}).phrase() + " " + productOf(peer)
-	}
-	return fmt.Sprintf(`With three nodes, the CPU time of a 1 kB edit is
-  %s and %s.
-  At 100 kB it is %s.
-  For 64 writers, a strong table is %s. For the same writers, a table that merges is
-  %s and %s.`,
-		beside("document-spread-1k", httpSystem, totalCPU, automergeSystem), beside("document-spread-1k", httpSystem, totalCPU, yjsSystem),
-		beside(largeDocumentSummary()[0].Row, httpSystem, totalCPU, automergeSystem),
-		beside("strong-put-64-64b", strongHTTPSystem, rate, etcdGRPCSystem),
-		beside("put-all-64", httpSystem, rate, redisSystem), beside("put-all-64", httpSystem, rate, natsSystem))
+// beside is such as "2.1 times faster than etcd".
+func (p publication) beside(row, system string, m metric, peer string) string {
+	return p.outcome(withPeers("", row, system, m), trialID{row, peer}).phrase() + " " + productOf(peer)
+}
+
+// writesHeadline is for README.md, and so about the defaults. It is indented as a list item.
+func (p publication) writesHeadline() string {
+	const row = durablePrefix + "64"
+	return fmt.Sprintf(`Three nodes take %s writes a second from 64 clients, and sync each.
+  That is %s, %s, and %s.
+  With `+"`--documents`"+` they take %s.`,
+		p.figure(trialID{row, plainAllSystem}, rate).median(),
+		p.beside(row, plainAllSystem, rate, etcdSystem), p.beside(row, plainAllSystem, rate, syncedNATSSystem),
+		p.beside(row, plainAllSystem, rate, syncedRedisSystem), p.figure(trialID{row, documentsSystem}, rate).median())
+}
+
+func (p publication) editsHeadline() string {
+	row := largeDocumentSummary()[0].Row
+	return fmt.Sprintf("The CPU time of an edit in 100 kB is %s\n  and %s, which store nothing.",
+		p.beside(row, diskSystem, totalCPU, automergeSystem), p.beside(row, diskSystem, totalCPU, yjsSystem))
 }
 
 // amount is kvnode's own figure, with its unit.
@@ -270,8 +276,6 @@ func (o outcome) phrase() string {
 		return "about as fast as"
 	case o.isEven():
 		return "about the same as"
-	case o.isSpeed && o.factor.Min < 1: // one round disagrees
-		return twoDigits(o.factor.Min) + " to " + twoDigits(o.factor.Max) + " times as " + o.word("fast", "slow") + " as"
 	case o.isSpeed:
 		return twoDigits(o.factor.Median) + " times " + o.word("faster", "slower") + " than"
 	}
