@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 	"unicode"
 
@@ -169,7 +170,9 @@ func (l *layout) parseTTL(name, text string) (time.Duration, error) {
 }
 
 // ambiguousTTL matches a time to live whose point may be a thousands separator.
-var ambiguousTTL = regexp.MustCompile(`^([1-9]\d{0,2})\.(\d{3})(\pL*)$`)
+var ambiguousTTL = sync.OnceValue(func() *regexp.Regexp { //nolint:gochecknoglobals // a constant that is too slow to compile at every start
+	return regexp.MustCompile(`^([1-9]\d{0,2})\.(\d{3})(\pL*)$`)
+})
 
 // withDecimalPoint applies --decimal-mark to the number in a TTL cell. Without that flag, it refuses one
 // that a spreadsheet may have written with a thousands separator.
@@ -179,7 +182,7 @@ func (l *layout) withDecimalPoint(text string) (string, error) {
 		if number, err := parseNumber(digits, l.records.decimalMark, false); err == nil {
 			return number + text[len(digits):], nil
 		}
-	} else if parts := ambiguousTTL.FindStringSubmatch(text); parts != nil && l.hasSemicolons {
+	} else if parts := ambiguousTTL().FindStringSubmatch(text); parts != nil && l.hasSemicolons {
 		whole, fraction, unit := parts[1], parts[2], parts[3]
 		return "", fmt.Errorf("%s is ambiguous in a file with semicolons: write %s if the point separates thousands, or %s if it starts a fraction",
 			shell.Quoted(text), whole+fraction+unit, whole+"."+fraction+"0"+unit)

@@ -7,6 +7,8 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
+
+	"github.com/kvnode/kvnode/cli/internal/earlygc"
 )
 
 const (
@@ -106,6 +108,7 @@ func tuneGC(limit *softLimit, processBytes int64, ceiling int) (stop func()) {
 
 // isPercentConfigured reports whether the operator, or a program that calls cli.Run, has set GOGC.
 func isPercentConfigured() bool {
+	earlygc.End()
 	return os.Getenv("GOGC") != "" || runtimeMetric("/gc/gogc:percent") != defaultPercent
 }
 

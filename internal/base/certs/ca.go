@@ -15,13 +15,16 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 )
 
 // backdating makes a new certificate valid on a machine whose clock is behind.
 const backdating = time.Hour
 
-var hostForm = regexp.MustCompile(`^(\*\.)?[A-Za-z0-9_-]{1,63}(\.[A-Za-z0-9_-]{1,63})*$`)
+var hostForm = sync.OnceValue(func() *regexp.Regexp { //nolint:gochecknoglobals // a constant that is too slow to compile at every start
+	return regexp.MustCompile(`^(\*\.)?[A-Za-z0-9_-]{1,63}(\.[A-Za-z0-9_-]{1,63})*$`)
+})
 
 // Pair is a certificate and its private key, both in PEM.
 type Pair struct {
@@ -73,7 +76,7 @@ func (c *CA) Node(name string, hosts []string, notAfter time.Time) (Pair, error)
 	cert := template(name, notAfter)
 	cert.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
 	hosts = append([]string{"localhost", "127.0.0.1", "::1"}, hosts...)
-	if hostForm.MatchString(name) {
+	if hostForm().MatchString(name) {
 		hosts = append(hosts, name)
 	}
 	slices.Sort(hosts)
@@ -81,7 +84,7 @@ func (c *CA) Node(name string, hosts []string, notAfter time.Time) (Pair, error)
 		switch ip := net.ParseIP(strings.Trim(host, "[]")); {
 		case ip != nil:
 			cert.IPAddresses = append(cert.IPAddresses, ip)
-		case hostForm.MatchString(host):
+		case hostForm().MatchString(host):
 			cert.DNSNames = append(cert.DNSNames, host)
 		default:
 			return Pair{}, fmt.Errorf("bad host %.80q: use a name in ASCII or an IP address, without scheme and port", host)

@@ -6,12 +6,15 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 )
 
 var (
 	// plainValue leaves out the characters with which people write lists, patterns and operators. No token has the
 	// value of "role!=guest,banned", "role!= guest" or "role!==guest", so such a requirement would refuse nobody.
-	plainValue = regexp.MustCompile(`^[\pL\pM\pN_.:/@#+-][\pL\pM\pN_.:/@#+=-]*$`)
+	plainValue = sync.OnceValue(func() *regexp.Regexp { //nolint:gochecknoglobals // a constant that is too slow to compile at every start
+		return regexp.MustCompile(`^[\pL\pM\pN_.:/@#+-][\pL\pM\pN_.:/@#+=-]*$`)
+	})
 	// quotedValue is for the values that do have such characters, as in group!="cn=guests,o=shop".
 	quotedValue = regexp.MustCompile(`^"[^"]+"$`)
 )
@@ -36,7 +39,7 @@ func ParseRequirement(text string) (Requirement, error) {
 		return Requirement{}, fmt.Errorf("bad requirement %.80q: write CLAIM=VALUE or CLAIM!=VALUE, as in aal=aal2", text)
 	case hasScopes(claim) && strings.Contains(value, " "):
 		return Requirement{}, fmt.Errorf("bad requirement %.80q: write one requirement for each scope", text)
-	case !plainValue.MatchString(value) && !quotedValue.MatchString(value):
+	case !plainValue().MatchString(value) && !quotedValue.MatchString(value):
 		return Requirement{}, fmt.Errorf("bad requirement %.80q: write one requirement for each value, without lists or patterns; "+
 			`if a single value has such characters, put it in double quotes, as in 'group="cn=staff,o=shop"'`, text)
 	}
