@@ -342,8 +342,12 @@ func (r request) withJSON(body any) (request, error) {
 	if err != nil {
 		return r, err
 	}
-	r.body, r.header = raw, withHeader(r.header, "Content-Type", "application/json")
-	return r, nil
+	return r.withEncodedJSON(raw), nil
+}
+
+func (r request) withEncodedJSON(body []byte) request {
+	r.body, r.header = body, withHeader(r.header, "Content-Type", "application/json")
+	return r
 }
 
 func (r request) reads() bool { return r.method == http.MethodGet || r.isRead }

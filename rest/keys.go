@@ -147,12 +147,7 @@ func (c *Client) Put(ctx context.Context, table string, kvs []kv.KV, opts ...Wri
 // putRequest builds the request of a put.
 func putRequest(table string, kvs []kv.KV, o writeOptions) (request, error) {
 	if len(kvs) != 1 || needsBatch(kvs[0], o) {
-		body := httpwire.EntriesJSON{Entries: make([]httpwire.EntryJSON, len(kvs))}
-		for i, item := range kvs {
-			item.ContentType = cmp.Or(item.ContentType, o.contentType)
-			body.Entries[i] = httpwire.NewKVJSON(item)
-		}
-		return o.request(http.MethodPost, tablePath(table, "/entries")).withJSON(body)
+		return batchRequest(table, kvs, o)
 	}
 	item := &kvs[0]
 	path := keyTarget(table, item.Key)
@@ -169,6 +164,21 @@ func putRequest(table string, kvs []kv.KV, o writeOptions) (request, error) {
 		return o.keyRequest(http.MethodPut, withParam(path, httpwire.ParamPatch, "true"), o.patch), nil
 	}
 	return o.keyRequest(http.MethodPut, path, item.Value), nil
+}
+
+func batchRequest(table string, kvs []kv.KV, o writeOptions) (request, error) {
+	r := o.request(http.MethodPost, tablePath(table, "/entries"))
+	if o.contentType == "" {
+		if raw, isPlain := httpwire.EncodePlainBatch(kvs); isPlain {
+			return r.withEncodedJSON(raw), nil
+		}
+	}
+	body := httpwire.EntriesJSON{Entries: make([]httpwire.EntryJSON, len(kvs))}
+	for i, item := range kvs {
+		item.ContentType = cmp.Or(item.ContentType, o.contentType)
+		body.Entries[i] = httpwire.NewKVJSON(item)
+	}
+	return r.withJSON(body)
 }
 
 // needsBatch reports whether an item cannot be sent as the body of a put of one key. That would refuse

@@ -1,6 +1,8 @@
 package rest
 
 import (
+	"bufio"
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -15,6 +17,9 @@ import (
 	"github.com/kvnode/kvnode/internal/model/recentsaves"
 	"github.com/kvnode/kvnode/kv"
 )
+
+// scanBufferBytes is how much of a scan is read at once.
+const scanBufferBytes = 32 << 10
 
 // Match yields the entries that a pattern selects. Unlike those of Get, an entry without a conflict
 // has no Siblings. An empty key pattern matches every key.
@@ -102,28 +107,69 @@ func (c *Client) readEntries(ctx context.Context, r request, take func(kv.Entry)
 		return "", err
 	}
 	defer closeBody(resp)
-	for lines := json.NewDecoder(resp.Body); ; {
-		var line struct {
-			httpwire.EntryJSON
-
-			Next  string              `json:"next"`
-			Error *httpwire.ErrorJSON `json:"error"`
-		}
-		switch err := lines.Decode(&line); {
+	for lines := bufio.NewReaderSize(resp.Body, scanBufferBytes); ; {
+		line, err := readLine(lines)
+		switch {
 		case errors.Is(err, io.EOF):
 			return next, nil
 		case err != nil:
 			return "", c.unreachable(ctx, err)
-		case line.Error != nil:
-			return "", decodeError(*line.Error)
-		case line.Next != "":
-			next = line.Next
+		}
+		e, isPlain := httpwire.ParsePlainEntry(line)
+		if !isPlain {
+			if e, next, err = c.decodeLine(ctx, line); err != nil {
+				return "", err
+			}
+		}
+		if isCursor := !isPlain && next != ""; isCursor {
 			continue
 		}
-		e, err := line.Entry()
 		recentsaves.Identify(&e)
-		if err != nil || !take(e) {
-			return "", err
+		if !take(e) {
+			return "", nil
+		}
+	}
+}
+
+// decodeLine decodes a line of a scan, which is an entry, the cursor of the next page, or an error.
+func (c *Client) decodeLine(ctx context.Context, text []byte) (_ kv.Entry, next string, _ error) {
+	var line struct {
+		httpwire.EntryJSON
+
+		Next  string              `json:"next"`
+		Error *httpwire.ErrorJSON `json:"error"`
+	}
+	switch err := json.Unmarshal(text, &line); {
+	case err != nil:
+		return kv.Entry{}, "", c.unreachable(ctx, err)
+	case line.Error != nil:
+		return kv.Entry{}, "", decodeError(*line.Error)
+	case line.Next != "":
+		return kv.Entry{}, line.Next, nil
+	}
+	e, err := line.Entry()
+	return e, "", err
+}
+
+// readLine returns the next line of NDJSON that is not blank. It is valid until the next call.
+func readLine(from *bufio.Reader) ([]byte, error) {
+	for {
+		line, err := from.ReadSlice('\n')
+		if errors.Is(err, bufio.ErrBufferFull) {
+			line = bytes.Clone(line)
+			var rest []byte
+			rest, err = from.ReadBytes('\n')
+			line = append(line, rest...)
+		}
+		switch isBlank := len(bytes.TrimSpace(line)) == 0; {
+		case isBlank && err == nil:
+			// Nothing is in it, so the next one counts.
+		case isBlank, !errors.Is(err, io.EOF):
+			return line, err
+		case json.Valid(line):
+			return line, nil
+		default:
+			return nil, io.ErrUnexpectedEOF
 		}
 	}
 }

@@ -20,8 +20,8 @@ func (t *text) UnmarshalJSON(raw []byte) error {
 	if len(raw) == 0 || raw[0] != '"' {
 		return fmt.Errorf("%w: %.20s is not a string: put it in quotes", ErrBadRequest, raw)
 	}
-	if s, ok := strings.CutSuffix(AsString(raw[1:]), `"`); ok && needsNoEscape(s) {
-		*t = text(strings.Clone(s))
+	if content, isPlain := ParsePlainString(raw); isPlain {
+		*t = text(AsString(content))
 		return nil
 	}
 	if !utf8.Valid(raw) || hasLoneSurrogate(AsString(raw)) {

@@ -176,7 +176,9 @@ func (w ShortWritten) written() kv.Written {
 // WrittenAnswer receives the response to a write, as a ShortWritten if it is one.
 type WrittenAnswer struct {
 	short ShortWritten
-	long  *WrittenJSON // nil if short is set
+	// At most one of these is set, instead of short.
+	plain *kv.Written
+	long  *WrittenJSON
 }
 
 // Unmarshal decodes the answer to a write.
@@ -185,13 +187,20 @@ func (a *WrittenAnswer) Unmarshal(raw []byte) error {
 		*a = WrittenAnswer{short: short}
 		return nil
 	}
-	a.long = new(WrittenJSON)
+	if plain, ok := parsePlainWritten(raw); ok {
+		*a = WrittenAnswer{plain: new(plain)}
+		return nil
+	}
+	*a = WrittenAnswer{long: new(WrittenJSON)}
 	return json.Unmarshal(raw, a.long)
 }
 
 // Written is like the method of WrittenJSON.
 func (a *WrittenAnswer) Written() (kv.Written, error) {
-	if a.long != nil {
+	switch {
+	case a.plain != nil:
+		return *a.plain, nil
+	case a.long != nil:
 		return a.long.Written()
 	}
 	return a.short.written(), nil

@@ -144,6 +144,13 @@ func decodeBody(w *responseWriter, text []byte, tooMany error, v any) error {
 	if err := w.charge(int64(counter.Outer)*outerElementBytes + int64(counter.Inner)*innerElementBytes); err != nil {
 		return err
 	}
+	if puts, isPuts := v.(*putsBody); isPuts {
+		var isPlain bool
+		if puts.plain, isPlain = httpwire.ParsePlainBatch(text, counter.Longest); isPlain {
+			return nil
+		}
+		v = &puts.general
+	}
 	if err := strictjson.Decode(text, v); err != nil {
 		return asBadRequest(err)
 	}

@@ -29,25 +29,46 @@ var errTooManyEntries = fmt.Errorf("%w: a batch has at most %d entries or keys",
 
 // putEntries stores many entries at once.
 func (s *Server) putEntries(w *responseWriter, r *http.Request) error {
-	var body httpwire.EntriesJSON
+	var body putsBody
 	if err := readBatch(w, r, httpwire.MaxBatchBytes, errTooManyEntries, &body); err != nil {
 		return err
 	}
-	kvs := make([]kv.KV, len(body.Entries))
-	keys := make([]string, len(body.Entries))
-	for i, j := range body.Entries {
-		item, err := j.KV()
-		if err != nil {
-			return fmt.Errorf("entry %d: %w", i, err)
-		}
-		if (j.Deleted || j.Absent) && (item.Value != nil || item.Values != nil) {
-			return fmt.Errorf("entry %d: %w: it has a value and is marked as deleted or absent; POST .../entries/delete deletes keys", i, rest.ErrBadRequest)
-		}
-		kvs[i], keys[i] = item, item.Key
+	kvs, err := body.items()
+	if err != nil {
+		return err
+	}
+	keys := make([]string, len(kvs))
+	for i := range kvs {
+		keys[i] = kvs[i].Key
 	}
 	return s.writeMany(w, r, keys, func(o kv.WriteOptions) (kv.Written, error) {
 		return w.store().Put(r.Context(), r.PathValue("table"), kvs, o)
 	})
+}
+
+// putsBody is the body of putEntries.
+type putsBody struct {
+	general httpwire.EntriesJSON
+	// plain takes the place of the entries if httpwire.ParsePlainBatch has decoded them.
+	plain []kv.KV
+}
+
+func (b *putsBody) items() ([]kv.KV, error) {
+	if b.plain != nil {
+		return b.plain, nil
+	}
+	kvs := make([]kv.KV, len(b.general.Entries))
+	for i, j := range b.general.Entries {
+		item, err := j.KV()
+		if err != nil {
+			return nil, fmt.Errorf("entry %d: %w", i, err)
+		}
+		if (j.Deleted || j.Absent) && (item.Value != nil || item.Values != nil) {
+			return nil, fmt.Errorf("entry %d: %w: it has a value and is marked as deleted or absent; POST .../entries/delete deletes keys", i, rest.ErrBadRequest)
+		}
+		kvs[i] = item
+	}
+	return kvs, nil
 }
 
 // deleteEntries deletes many keys at once.
@@ -97,6 +118,12 @@ func (s *Server) writeMany(w *responseWriter, r *http.Request, keys []string, wr
 		return err
 	}
 	setLateHeader(w, written)
+	if !previous {
+		// The memory that was reserved for each key of the request covers its part of this.
+		if body, isPlain := httpwire.EncodePlainWritten(keys, written); isPlain {
+			return writeBytes(w, "application/json", body)
+		}
+	}
 	return writeJSON(w, httpwire.NewWrittenJSON(keys, written, previous))
 }
 
@@ -262,6 +289,8 @@ type entryStream struct {
 	marksAbsent, hasSoleSiblings bool
 	// previewBytes, if not 0, replaces the values by previews of that size.
 	previewBytes int
+	// line is reused for each plain entry.
+	line []byte
 }
 
 func newEntryStream(w *responseWriter, r *http.Request) *entryStream {
@@ -292,6 +321,13 @@ func (s *entryStream) add(e kv.Entry) error {
 	}
 	if size > smallJSONBytes {
 		return s.writeLarge(s.encode(e))
+	}
+	if !s.hasSoleSiblings {
+		var isPlain bool
+		if s.line, isPlain = httpwire.AppendPlainEntry(s.line[:0], &e); isPlain {
+			s.line = append(s.line, '\n')
+			return s.writeLine(s.line)
+		}
 	}
 	return s.write(s.encode(e))
 }
@@ -343,6 +379,11 @@ func (s *entryStream) write(item any) error {
 	if err != nil {
 		return err
 	}
+	return s.writeLine(line)
+}
+
+// writeLine writes JSON that ends in a newline.
+func (s *entryStream) writeLine(line []byte) error {
 	if s.begun {
 		s.punctuate(",")
 	}
