@@ -96,7 +96,7 @@ func TestWhatIsWrittenIsReadBack(t *testing.T) {
 		for _, text := range texts {
 			cells = append(cells, csvfile.Guard(text))
 		}
-		row, _, err := csvfile.NewReader(strings.NewReader(csvfile.Line(cells...)), ',', 1<<20).Read()
+		row, _, err := csvfile.NewReader(strings.NewReader(string(csvfile.AppendLine(nil, cells...))), ',', 1<<20).Read()
 		require.NoError(t, err)
 		for i, cell := range row {
 			row[i] = csvfile.Unguard(cell)

@@ -2,7 +2,7 @@
 //
 // Unlike encoding/csv, the Reader keeps CR LF within a quoted cell, accepts a lone CR as the end of
 // a row, and bounds the size of a row. A quote is special only at the beginning of a cell, so JSON
-// in an unquoted cell of a TSV file is read as it is. Line is the counterpart for writing, and
+// in an unquoted cell of a TSV file is read as it is. AppendLine is the counterpart for writing, and
 // Guard keeps a spreadsheet from taking text for a formula, a number or a date.
 //
 // encoding/csv would either reject such quotes or accept every stray one.
@@ -117,6 +117,7 @@ func (r *Reader) readCell() (cell string, end byte, err error) {
 	for ; err == nil && !r.endsCell(c); c, err = r.next() {
 		if c != '\\' || r.Dialect != Database {
 			r.cell = append(r.cell, c)
+			r.copyOrdinary(r.separator)
 		} else if err := r.readEscape(); err != nil {
 			return "", 0, err
 		}
@@ -141,7 +142,29 @@ func (r *Reader) readQuoted() (end byte, err error) {
 			}
 		}
 		r.cell = append(r.cell, c)
+		r.copyOrdinary('"')
 	}
+}
+
+// copyOrdinary adds buffered bytes to the cell at once, up to end, a line end, a backslash, or the limit.
+func (r *Reader) copyOrdinary(end byte) {
+	buffered, _ := r.text.Peek(min(r.text.Buffered(), r.left)) // cannot fail
+	n := 0
+	for _, c := range buffered {
+		if c == end || c == '\n' || c == '\r' || c == '\\' {
+			break
+		}
+		n++
+	}
+	if n == 0 {
+		return
+	}
+	r.cell = append(r.cell, buffered[:n]...)
+	if r.separator == '\t' {
+		r.raw = append(r.raw, buffered[:n]...)
+	}
+	r.left, r.wasCR = r.left-n, false
+	_, _ = r.text.Discard(n) // cannot fail either
 }
 
 // closeQuoted continues with the byte after a closing quote.

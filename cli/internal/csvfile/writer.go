@@ -3,23 +3,44 @@ package csvfile
 import (
 	"regexp"
 	"strings"
+	"sync"
 	"unicode"
 )
 
-// Line returns a row, separated by commas and ended by LF. It also quotes a cell that contains another
+// AppendLine appends a row, separated by commas and ended by LF. It also quotes a cell that contains another
 // common separator, because a spreadsheet chooses its separator by the user's locale.
-func Line(cells ...string) string {
-	var line strings.Builder
+func AppendLine(line []byte, cells ...string) []byte {
 	for i, cell := range cells {
 		if i > 0 {
-			line.WriteByte(',')
+			line = append(line, ',')
 		}
-		if strings.ContainsAny(cell, ",;\t\"\r\n") || strings.TrimSpace(cell) != cell || cell == "" && len(cells) == 1 {
-			cell = `"` + strings.ReplaceAll(cell, `"`, `""`) + `"`
+		if needsQuotes(cell) || cell == "" && len(cells) == 1 {
+			line = appendQuoted(line, cell)
+		} else {
+			line = append(line, cell...)
 		}
-		line.WriteString(cell)
 	}
-	return line.String() + "\n"
+	return append(line, '\n')
+}
+
+func needsQuotes(cell string) bool {
+	for i := range len(cell) {
+		switch cell[i] {
+		case ',', ';', '\t', '"', '\r', '\n':
+			return true
+		}
+	}
+	return len(strings.TrimSpace(cell)) != len(cell)
+}
+
+func appendQuoted(line []byte, cell string) []byte {
+	line = append(line, '"')
+	for i := range len(cell) {
+		if line = append(line, cell[i]); cell[i] == '"' {
+			line = append(line, '"')
+		}
+	}
+	return append(line, '"')
 }
 
 var (
@@ -27,8 +48,10 @@ var (
 	plainNumber = regexp.MustCompile(`^(0|[1-9]\d{0,10})$`)
 	// converted matches what a spreadsheet in some locale turns into a number, a date or a time, if
 	// it has a digit.
-	converted = regexp.MustCompile(`(?i)^([\d\s\p{Z}\p{Sc}.,:/%()'+-]|\d(e|t|z|st|nd|rd|th)|\d ?[ap]m?|utc|` +
-		`(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]{0,6})+$`)
+	converted = sync.OnceValue(func() *regexp.Regexp { //nolint:gochecknoglobals // a constant that is too slow to compile at every start
+		return regexp.MustCompile(`(?i)^([\d\s\p{Z}\p{Sc}.,:/%()'+-]|\d(e|t|z|st|nd|rd|th)|\d ?[ap]m?|utc|` +
+			`(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]{0,6})+$`)
+	})
 	constant = regexp.MustCompile(`(?i)^(true|false|#(n/a|name\?|[a-z/0]+!))$`)
 )
 
@@ -52,13 +75,26 @@ func Unguard(cell string) string {
 func needsGuard(text string) bool {
 	const longestConverted = 400
 	switch bare := strings.TrimFunc(text, unicode.IsSpace); {
-	case text == "", plainNumber.MatchString(text):
+	case text == "", isSurelyText(text), plainNumber.MatchString(text):
 		return false
 	case text[0] == '\t', text[0] == '\r', text[0] == '\n', strings.IndexAny(bare, "=+-@'＝＋－＠") == 0:
 		return true
 	default:
-		return len(bare) <= longestConverted && (constant.MatchString(bare) || strings.ContainsAny(bare, "0123456789") && converted.MatchString(bare))
+		return len(bare) <= longestConverted && (constant.MatchString(bare) || strings.ContainsAny(bare, "0123456789") && converted().MatchString(bare))
 	}
+}
+
+// isSurelyText spares most keys and documents the regular expressions. It reports whether a text begins like no formula,
+// number, date or constant.
+func isSurelyText(text string) bool {
+	// These begin the words that converted and constant have.
+	const words = "utc jan feb mar apr may jun jul aug sep oct nov dec tru fal"
+	first := text[0]
+	if isLetter := 'a' <= first|0x20 && first|0x20 <= 'z'; !isLetter {
+		return first == '{' || first == '[' || first == '"'
+	}
+	start := strings.ToLower(text[:min(len(text), len("utc"))])
+	return !strings.Contains(words, start)
 }
 
 // signedNumber is what a spreadsheet reads as a number, although it starts like a formula.
@@ -82,6 +118,9 @@ func UnguardFormula(cell string) string {
 }
 
 func isFormula(text string) bool {
+	if text == "" || isSurelyText(text) {
+		return false
+	}
 	bare := strings.TrimLeftFunc(text, unicode.IsSpace)
 	return strings.IndexAny(text, "\t\r\n") == 0 || strings.IndexAny(bare, "=+-@＝＋－＠") == 0 && !signedNumber.MatchString(bare)
 }

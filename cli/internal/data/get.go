@@ -85,7 +85,7 @@ func (sh *commands) getMany(c *cli.Context, table string, keys []string) error {
 		for i := 0; err == nil && i < len(entries); i++ {
 			err = printer.add(entries[i])
 		}
-		if err = errors.Join(err, printer.table.Flush()); err != nil {
+		if err = errors.Join(err, printer.lines.Flush(), printer.table.Flush()); err != nil {
 			return &shell.KeyError{Step: "get from " + shell.Quoted(table), Table: table, Err: err}
 		}
 		for _, e := range entries {

@@ -64,7 +64,12 @@ func (sh *commands) putFrom(c *cli.Context, opts []rest.WriteOption) error {
 			reportRefusal:   sh.refusalReporter(c),
 		}
 		bar := sh.newImportCounter(c, source)
-		err := errors.Join(b.read(layout.entries(&shell.CountingReader{Reader: source, Bar: bar})), source.Close())
+		entries := layout.entries(&shell.CountingReader{Reader: source, Bar: bar})
+		// The notes on another database's export count all that has been parsed.
+		if sh.isRegularFile(c, source) && layout.peer == nil {
+			entries = layout.readAhead(entries)
+		}
+		err := errors.Join(b.read(entries), source.Close())
 		bar.Stop()
 		sh.Notef("%s", b.summary(args[0]))
 		layout.printPeerNotes()
@@ -114,6 +119,15 @@ func (sh *commands) newImportCounter(c *cli.Context, source io.Reader) *shell.Co
 	return sh.NewByteCounter("importing", size)
 }
 
+// isRegularFile reports whether the source of an import never waits for a writer.
+func (sh *commands) isRegularFile(c *cli.Context, source io.Reader) bool {
+	if c.String("from") == "-" {
+		source = sh.Stdin
+	}
+	_, isFile := shell.SizeOf(source)
+	return isFile
+}
+
 // open opens the file given by --from.
 func (sh *commands) open(c *cli.Context) (io.ReadCloser, error) {
 	name := c.String("from")
@@ -158,6 +172,8 @@ type batcher struct {
 	batch                       []importEntry
 	at                          map[string]int
 	gathered, size, first, last int
+	// toStore is reused for the unexpired entries of each batch.
+	toStore []importEntry
 	// live counts the gathered rows that have not expired, and done the rows stored so far. perhapsDone counts
 	// those of the failed requests that may have been applied.
 	live, done, perhapsDone int
@@ -307,7 +323,8 @@ func (b *batcher) flush() error {
 	if b.gathered == 0 {
 		return nil
 	}
-	live := slices.DeleteFunc(slices.Clone(b.batch), func(item importEntry) bool { return item.isExpired })
+	live := slices.DeleteFunc(append(b.toStore[:0], b.batch...), func(item importEntry) bool { return item.isExpired })
+	b.toStore = live
 	b.outcomes = outcomes{}
 	if err := b.storeInParts(live, lineRange(b.first, b.last)); err != nil {
 		b.done += b.outcomes.count(live, isStored)
@@ -404,6 +421,9 @@ func (b *batcher) errOfRefusals() error {
 // storeByTTL sends one request per distinct TTL, since a request carries only one. Converting TTLs
 // to expiry times instead would make them depend on this machine's clock.
 func (b *batcher) storeByTTL(items []importEntry) error {
+	if len(items) > 0 && !slices.ContainsFunc(items, func(item importEntry) bool { return item.ttl != items[0].ttl }) {
+		return b.storeGroup(items, items[0].ttl)
+	}
 	groups := map[time.Duration][]importEntry{}
 	for _, item := range items {
 		groups[item.ttl] = append(groups[item.ttl], item)

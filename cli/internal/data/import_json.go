@@ -271,6 +271,9 @@ func textOf(raw []byte) ([]byte, error) {
 	case !bytes.ContainsRune(raw, '\\'):
 		return bytes.Clone(raw[1 : len(raw)-1]), nil
 	}
+	if text, isPlain := httpwire.ParsePlainString(raw); isPlain {
+		return text, nil
+	}
 	var j httpwire.ValueJSON // rejects strings that decoding would alter
 	if err := json.Unmarshal(raw, &j.Value); err != nil {
 		return nil, errors.New(shell.TrimBadRequest(err))

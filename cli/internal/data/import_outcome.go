@@ -59,7 +59,7 @@ func (o *outcomes) note(items []importEntry, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.byEntry == nil {
-		o.byEntry = map[entryID]outcome{}
+		o.byEntry = make(map[entryID]outcome, len(items))
 	}
 	refused, isPartial := errors.AsType[*kv.RefusedKeysError](err)
 	for _, item := range items {

@@ -1,6 +1,7 @@
 package data
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -126,4 +127,35 @@ func TestTimeToLiveWithAThousandsSeparatorIsNeverAFraction(t *testing.T) {
 		require.NoError(t, err, c)
 		require.Equal(t, c.want, ttl, c)
 	}
+}
+
+func TestReadingAheadSaysNothingOfRowsThatWereNotReached(t *testing.T) {
+	t.Parallel()
+	var file strings.Builder
+	file.WriteString("key,value\n")
+	for i := range 5 * batchEntries {
+		if i == 2*batchEntries {
+			file.WriteString(" ") // it causes a note
+		}
+		fmt.Fprintf(&file, "k%d,v\n", i)
+	}
+	play := func(readsAhead bool, failingBatch int) (events []string) {
+		l := defaultLayout(func(format string, args ...any) { events = append(events, fmt.Sprintf(format, args...)) })
+		b := &batcher{at: map[string]int{}, store: func(batch []kv.KV, _ time.Duration) error {
+			if events = append(events, batch[0].Key+" to "+batch[len(batch)-1].Key); len(events) == failingBatch {
+				return kv.ErrDiskFull
+			}
+			return nil
+		}}
+		entries := l.entries(strings.NewReader(file.String() + "bad\n"))
+		if readsAhead {
+			entries = l.readAhead(entries)
+		}
+		err := b.read(entries)
+		return append(events, err.Error(), b.summary("t"))
+	}
+	for _, failingBatch := range []int{0, 1, 2, 4} {
+		require.Equal(t, play(false, failingBatch), play(true, failingBatch))
+	}
+	require.Contains(t, play(true, 0)[2], "spaces are part of a cell")
 }

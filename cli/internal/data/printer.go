@@ -7,7 +7,6 @@ import (
 	"encoding/base64"
 	"errors"
 	"io"
-	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -24,6 +23,9 @@ import (
 // alignedRows is how many rows are buffered to align their columns.
 const alignedRows = 1000
 
+// exportBufferBytes is how much CSV is written at once.
+const exportBufferBytes = 32 << 10
+
 // entryPrinter streams entries in the selected output format. In a table and in CSV, a key of a bag
 // has a row for each value.
 type entryPrinter struct {
@@ -31,6 +33,9 @@ type entryPrinter struct {
 	json, keysOnly bool
 	table          *shell.TableWriter
 	csv            *csvPrinter // nil unless the format is CSV
+	lines          *shell.LineBuffer
+	// line is reused for each plain entry in JSON.
+	line []byte
 	// rows counts the entries, and unflushed the lines that the table has buffered.
 	rows, unflushed int
 	// deleted says whether to print conflicts that were resolved as deletes. If it is false,
@@ -43,6 +48,7 @@ type entryPrinter struct {
 
 func (sh *commands) newEntryPrinter(c *cli.Context) *entryPrinter {
 	p := &entryPrinter{sh: sh, json: c.String("output") == "json", keysOnly: c.Bool("keys-only"), deleted: c.Bool("deleted"), table: shell.NewTableWriter(sh.Stdout)}
+	p.lines = shell.NewLineBuffer(sh.Stdout)
 	if c.String("output") == "csv" {
 		p.csv = newCSVPrinter(c, sh.Stdout)
 	}
@@ -94,7 +100,7 @@ func (p *entryPrinter) add(e kv.Entry) error {
 		if valueio.IsOmitted(e.Value, e.Content) {
 			p.hashOnly++
 		}
-		return p.sh.ShowLine(newEntryJSON(e))
+		return p.addJSON(&e)
 	case p.csv != nil:
 		return p.csv.add(e)
 	case p.keysOnly:
@@ -113,6 +119,16 @@ func (p *entryPrinter) add(e kv.Entry) error {
 	return nil
 }
 
+func (p *entryPrinter) addJSON(e *kv.Entry) error {
+	if len(e.Siblings) == 0 {
+		var isPlain bool
+		if p.line, isPlain = httpwire.AppendPlainEntry(p.line[:0], e); isPlain {
+			return p.lines.Add(p.line)
+		}
+	}
+	return p.lines.Encode(newEntryJSON(*e))
+}
+
 // header prints the header if no row has been printed yet.
 func (p *entryPrinter) header() {
 	switch {
@@ -126,6 +142,9 @@ func (p *entryPrinter) header() {
 
 // flush writes any buffered output, and notes what the format could not show.
 func (p *entryPrinter) flush() error {
+	if err := p.lines.Flush(); err != nil {
+		return err
+	}
 	if p.hashOnly > 0 {
 		p.sh.Notef("printed only the hash and size of %s; copy a content table with 'kvnode backup'", shell.Plural(p.hashOnly, "value"))
 	}
@@ -151,7 +170,7 @@ type csvPrinter struct {
 }
 
 func newCSVPrinter(c *cli.Context, w io.Writer) *csvPrinter {
-	return &csvPrinter{out: bufio.NewWriter(w), keysOnly: c.Bool("keys-only"), withBOM: c.Bool("bom")}
+	return &csvPrinter{out: bufio.NewWriterSize(w, exportBufferBytes), keysOnly: c.Bool("keys-only"), withBOM: c.Bool("bom")}
 }
 
 func (p *csvPrinter) header() {
@@ -186,7 +205,7 @@ func (p *csvPrinter) add(e kv.Entry) error {
 		persistent = "true"
 	}
 	for _, raw := range valuesOf(e) {
-		value, valueBase64 := cellsOf(string(raw))
+		value, valueBase64 := cellsOf(httpwire.AsString(raw))
 		if err := p.entryRow(csvfile.Guard(shell.Printable(e.Content.MediaType())), key, value, expires, persistent, keyBase64, valueBase64); err != nil {
 			return err
 		}
@@ -203,7 +222,7 @@ func (p *csvPrinter) entryRow(mediaType string, cells ...string) error {
 }
 
 func (p *csvPrinter) row(cells ...string) error {
-	_, err := p.out.WriteString(csvfile.Line(cells...))
+	_, err := p.out.Write(csvfile.AppendLine(p.out.AvailableBuffer(), cells...))
 	return shell.WrapOutputError(err)
 }
 
@@ -211,7 +230,7 @@ func (p *csvPrinter) row(cells ...string) error {
 // would not survive a spreadsheet or are unsafe on a terminal, and for blank text, which would look
 // like an empty row.
 func cellsOf(text string) (plain, encoded string) {
-	if utf8.ValidString(text) && hasText(text) && !strings.ContainsFunc(text, func(r rune) bool { return !shell.IsTerminalSafe(r) }) {
+	if utf8.ValidString(text) && hasText(text) && shell.IsAllTerminalSafe(text) {
 		return csvfile.Guard(text), ""
 	}
 	return "", csvfile.Guard(base64.StdEncoding.EncodeToString([]byte(text)))

@@ -19,6 +19,7 @@ import (
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/internal/base/format/strictjson"
+	"github.com/kvnode/kvnode/internal/model/httpwire"
 )
 
 // columnType says how the cells of a CSV column become JSON values.
@@ -221,6 +222,9 @@ func parseNumber(cell, mark string, mayBeComma bool) (string, error) {
 	}
 }
 
+// usualMembers is enough for most records.
+const usualMembers = 8
+
 // document is a JSON object whose members keep their order and their bytes.
 type document struct {
 	names  []string
@@ -232,7 +236,7 @@ type document struct {
 // parseDocument splits an object that is valid JSON. The result shares its bytes.
 func parseDocument(object []byte) (d document) {
 	for name, value := range strictjson.Members(object) {
-		d.add(string(name), value)
+		d.add(httpwire.AsString(name), value)
 	}
 	d.source = object
 	return d
@@ -242,7 +246,12 @@ func (d *document) insert(at int, name string, value []byte) {
 	d.names, d.values, d.source = slices.Insert(d.names, at, name), slices.Insert(d.values, at, value), nil
 }
 
-func (d *document) add(name string, value []byte) { d.insert(len(d.names), name, value) }
+func (d *document) add(name string, value []byte) {
+	if d.names == nil {
+		d.names, d.values = make([]string, 0, usualMembers), make([][]byte, 0, usualMembers)
+	}
+	d.names, d.values, d.source = append(d.names, name), append(d.values, value), nil
+}
 
 // member returns nil if the document has no member of that name.
 func (d *document) member(name string) []byte {
@@ -268,23 +277,29 @@ func (d *document) encode() []byte {
 	if d.source != nil {
 		return d.source
 	}
-	b := []byte{'{'}
+	size := len("{}")
+	for i, name := range d.names {
+		size += len(name) + len(`"":,`) + len(d.values[i])
+	}
+	b := append(make([]byte, 0, size), '{')
 	for i, name := range d.names {
 		if i > 0 {
 			b = append(b, ',')
 		}
-		b = append(append(append(b, quoteJSON(name)...), ':'), d.values[i]...)
+		b = append(append(appendQuotedJSON(b, name), ':'), d.values[i]...)
 	}
 	return append(b, '}')
 }
 
 // quoteJSON encodes text in UTF-8 as a JSON string. Unlike json.Marshal, it leaves <, > and & alone.
-func quoteJSON(text string) []byte {
+func quoteJSON(text string) []byte { return appendQuotedJSON(make([]byte, 0, len(text)+2), text) }
+
+func appendQuotedJSON(to []byte, text string) []byte {
 	if !strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r == '"' || r == '\\' }) {
-		return append(append(append(make([]byte, 0, len(text)+2), '"'), text...), '"')
+		return append(append(append(to, '"'), text...), '"')
 	}
-	var b bytes.Buffer
-	encoder := json.NewEncoder(&b)
+	b := bytes.NewBuffer(to)
+	encoder := json.NewEncoder(b)
 	encoder.SetEscapeHTML(false)
 	_ = encoder.Encode(text) // a string can always be encoded
 	return bytes.TrimSuffix(b.Bytes(), []byte("\n"))
@@ -305,5 +320,14 @@ func keyText(value []byte) (string, error) {
 		return "", errNotScalar
 	}
 	text, err := textOf(value)
-	return string(text), err
+	return httpwire.AsString(text), err
+}
+
+// stringOf is textOf for a JSON string. The result may share its bytes.
+func stringOf(quoted []byte) (string, error) {
+	if bytes.IndexByte(quoted, '\\') < 0 {
+		return httpwire.AsString(quoted[1 : len(quoted)-1]), nil
+	}
+	text, err := textOf(quoted)
+	return httpwire.AsString(text), err
 }

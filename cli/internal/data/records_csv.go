@@ -51,7 +51,7 @@ func newRecordSheet() (*recordSheet, error) {
 		return nil, spoolError(err)
 	}
 	_ = os.Remove(file.Name()) // nothing is left if the process is killed; where this fails, close removes it
-	return &recordSheet{file: file, spool: bufio.NewWriter(file), at: map[string]int{}}, nil
+	return &recordSheet{file: file, spool: bufio.NewWriterSize(file, exportBufferBytes), at: map[string]int{}}, nil
 }
 
 func spoolError(err error) error {
@@ -89,6 +89,7 @@ func (s *recordSheet) admitsColumn(name string) bool {
 func isColumnName(name string) bool { return hasText(name) && fitsCell(name) }
 
 func (s *recordSheet) addColumn(name string) {
+	name = strings.Clone(name) // it would keep its whole record in memory
 	s.nameBytes += len(name)
 	s.at[name] = len(s.columns)
 	s.columns = append(s.columns, sheetColumn{name: name})
@@ -105,13 +106,13 @@ func (s *recordSheet) otherColumn() string {
 
 // fitsCell reports whether text has no control characters other than tabs and line ends.
 func fitsCell(text string) bool {
-	return !strings.ContainsFunc(strings.ReplaceAll(text, "\r\n", "\n"), func(r rune) bool { return !shell.IsTerminalSafe(r) })
+	return shell.IsAllTerminalSafe(strings.ReplaceAll(text, "\r\n", "\n"))
 }
 
 func (c *sheetColumn) note(value []byte) {
 	switch c.present++; value[0] {
 	case '"':
-		if text, err := textOf(value); err == nil && fitsCell(string(text)) {
+		if text, err := stringOf(value); err == nil && fitsCell(text) {
 			c.texts, c.hasEmptyText = c.texts+1, c.hasEmptyText || len(text) == 0
 		}
 	case 't', 'f':
@@ -143,11 +144,10 @@ func (c *sheetColumn) typeAmong(rows int) columnType {
 // cellOf returns a value as it is written in a column of a type. JSON needs no guard: only a number can start like a formula.
 func cellOf(value []byte, as columnType) string {
 	if value[0] == '"' && as != typeJSON {
-		decoded, err := textOf(value)
-		text := string(decoded)
+		text, err := stringOf(value)
 		// Among other types, the text 5 and the empty text need their quotes.
-		isUnambiguous := err == nil && text != "" && fitsCell(text) && as.ofCell(text) != typeJSON
-		if as != typeMixed || isUnambiguous {
+		isUnambiguous := func() bool { return err == nil && text != "" && fitsCell(text) && as.ofCell(text) != typeJSON }
+		if as != typeMixed || isUnambiguous() {
 			return csvfile.GuardFormula(text)
 		}
 	}
@@ -169,7 +169,7 @@ func (s *recordSheet) write(ctx context.Context, to io.Writer, withBOM bool) err
 	if err := s.spool.Flush(); err != nil {
 		return spoolError(err)
 	}
-	out, cells := bufio.NewWriter(to), make([]string, len(s.columns))
+	out, cells := bufio.NewWriterSize(to, exportBufferBytes), make([]string, len(s.columns))
 	if withBOM {
 		_, _ = out.WriteRune('\ufeff') // out keeps its first error
 	}
@@ -181,7 +181,7 @@ func (s *recordSheet) write(ctx context.Context, to io.Writer, withBOM bool) err
 	}
 	records := bufio.NewReader(io.NewSectionReader(s.file, 0, math.MaxInt64))
 	for ctx.Err() == nil {
-		if _, err := out.WriteString(csvfile.Line(cells...)); err != nil {
+		if _, err := out.Write(csvfile.AppendLine(out.AvailableBuffer(), cells...)); err != nil {
 			return shell.WrapOutputError(err)
 		}
 		switch record, err := records.ReadBytes('\n'); {

@@ -46,16 +46,17 @@ type recordExport struct {
 	rows, expiring, unresolved int
 	firstUnresolved            string
 	hasRepeatedKeys            bool
+	// flush, unless it is nil, writes the buffered records, which must precede the notes.
+	flush func() error
 }
 
 // printRecords implements 'match --records' and 'scan --records', and returns the number of entries.
 func (sh *commands) printRecords(ctx context.Context, c *cli.Context, client *rest.Client, table string, q kv.Query) (int, error) {
 	x := &recordExport{keyColumn: c.String("key-column")}
 	if c.String("output") != "csv" {
-		err := sh.scanRecords(ctx, client, table, q, x, func(d document) error {
-			_, err := fmt.Fprintln(sh.Stdout, shell.EscapeJSON(string(d.encode())))
-			return shell.WrapOutputError(err)
-		})
+		lines := shell.NewLineBuffer(sh.Stdout)
+		x.flush = lines.Flush
+		err := sh.scanRecords(ctx, client, table, q, x, func(d document) error { return lines.Add(d.encode()) })
 		return x.rows, err
 	}
 	sheet, err := newRecordSheet()
@@ -92,6 +93,9 @@ func (sh *commands) scanRecords(ctx context.Context, client *rest.Client, table 
 		return unprinted == nil
 	})
 	bar.Stop()
+	if x.flush != nil {
+		unprinted = cmp.Or(unprinted, x.flush())
+	}
 	if err := cmp.Or(unprinted, err); err != nil {
 		return err
 	}

@@ -10,6 +10,8 @@ import (
 	"text/tabwriter"
 
 	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode/internal/model/httpwire"
 )
 
 // IsFormat reports whether s is a valid value of --output.
@@ -46,6 +48,38 @@ func writeLine(w io.Writer, value any) error {
 	encoder.SetEscapeHTML(false)
 	return encoder.Encode(value)
 }
+
+// LineBuffer is ShowLine for many lines. It writes only whole ones, and few enough at once that those of processes which
+// share a pipe do not interleave. It keeps its first error.
+type LineBuffer struct{ out *bufio.Writer }
+
+// NewLineBuffer returns a LineBuffer that writes to w.
+func NewLineBuffer(w io.Writer) *LineBuffer {
+	const pipeBufferBytes = 4096
+	return &LineBuffer{out: bufio.NewWriterSize(w, pipeBufferBytes)}
+}
+
+// Encode adds a value.
+func (l *LineBuffer) Encode(value any) error {
+	line, err := httpwire.EncodeJSON(value)
+	if err != nil {
+		return WrapOutputError(err)
+	}
+	return l.Add(line[:len(line)-1])
+}
+
+// Add adds a JSON text without a newline.
+func (l *LineBuffer) Add(text []byte) error {
+	safe := EscapeJSON(httpwire.AsString(text))
+	if len(safe) >= l.out.Available() {
+		_ = l.out.Flush() // Write repeats the error
+	}
+	_, err := l.out.Write(append(append(l.out.AvailableBuffer(), safe...), '\n'))
+	return WrapOutputError(err)
+}
+
+// Flush writes the buffered lines.
+func (l *LineBuffer) Flush() error { return WrapOutputError(l.out.Flush()) }
 
 // WrapOutputError marks an error as a failure to write the output. It returns nil for nil.
 func WrapOutputError(err error) error {

@@ -18,6 +18,16 @@ func IsTerminalSafe(r rune) bool {
 	return unicode.IsPrint(r) || unicode.Is(unicode.Zs, r) || strings.ContainsRune("\n\t\u200c\u200d", r)
 }
 
+// IsAllTerminalSafe reports whether each character of a text is.
+func IsAllTerminalSafe(text string) bool {
+	for i := range len(text) {
+		if isPrintableASCII := ' ' <= text[i] && text[i] <= '~'; !isPrintableASCII {
+			return !strings.ContainsFunc(text[i:], func(r rune) bool { return !IsTerminalSafe(r) })
+		}
+	}
+	return true
+}
+
 // Printable makes untrusted text safe for a terminal by replacing unsafe characters.
 func Printable(s string) string {
 	return strings.Map(func(r rune) rune {
@@ -42,6 +52,9 @@ func escapeCell(s string) string {
 // EscapeJSON rewrites the characters in JSON text that are unsafe for a terminal as \u escapes,
 // which keeps its meaning.
 func EscapeJSON(text string) string {
+	if IsAllTerminalSafe(text) && utf8.ValidString(text) {
+		return text
+	}
 	var b strings.Builder
 	b.Grow(len(text))
 	for _, r := range text {
