@@ -602,7 +602,7 @@ func (x *tableIncrement) write(ctx context.Context) error {
 		return fmt.Errorf("%w (the table was dropped during the backup)", kv.ErrNotReady)
 	}
 	marks := sh.store.marks.Since(sh.markTable(t), marksVersion)
-	return cmp.Or(writeMarksOf(x.to, t.name, marks), x.to.Write(increment.Record{Horizon: t.horizon()}))
+	return cmp.Or(writeMarksOf(x.to, t.name, marks), x.to.WriteHorizon(t.horizon()))
 }
 
 // beginHistory returns nil if the table has no history.

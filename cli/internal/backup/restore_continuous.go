@@ -73,6 +73,9 @@ func (sh *commands) restoreContinuous(c *cli.Context, name string, o kv.RestoreO
 }
 
 func checkState(state *continuous.State, selection continuous.Selection, o kv.RestoreOptions) error {
+	if len(state.Tables())+len(state.KeptMembers) == 0 && len(state.Gaps) > 0 {
+		return errors.New("only bad files have the selected tables: pass an earlier time with --at")
+	}
 	if len(state.Tables()) == 0 {
 		return errors.New("the members of spaces do not go back, because removed ones would return: to do that anyway, use --replace --old-members")
 	}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"maps"
+	"slices"
 
 	"github.com/fxamacker/cbor/v2"
 	"github.com/klauspost/compress/zstd"
@@ -95,6 +97,43 @@ type Summary struct {
 	OnlyInFull []string `cbor:"4,keyasint,omitempty"`
 	// MemberTables names the tables with the members of spaces.
 	MemberTables []string `cbor:"5,keyasint,omitempty"`
+	// IsRelative says that Position.Tables has only what differs from some earlier positions. Dropped then names those
+	// of their tables that no longer exist.
+	IsRelative bool     `cbor:"6,keyasint,omitempty"`
+	Dropped    []string `cbor:"7,keyasint,omitempty"`
+}
+
+// RelativeTo returns a copy of a complete summary, without the positions that are as in earlier.
+func (s Summary) RelativeTo(earlier map[string]TablePosition) Summary {
+	all := s.Position.Tables
+	s.IsRelative, s.Position.Tables = true, map[string]TablePosition{}
+	for name, p := range all {
+		if !p.equals(earlier[name]) {
+			s.Position.Tables[name] = p
+		}
+	}
+	for name := range earlier {
+		if _, exists := all[name]; !exists {
+			s.Dropped = append(s.Dropped, name)
+		}
+	}
+	slices.Sort(s.Dropped)
+	return s
+}
+
+// Completed is the inverse of RelativeTo. It returns a summary that is not relative as it is.
+func (s Summary) Completed(earlier map[string]TablePosition) Summary {
+	if !s.IsRelative {
+		return s
+	}
+	all := make(map[string]TablePosition, len(earlier))
+	maps.Copy(all, earlier)
+	maps.Copy(all, s.Position.Tables)
+	for _, name := range s.Dropped {
+		delete(all, name)
+	}
+	s.Position.Tables, s.IsRelative, s.Dropped = all, false, nil
+	return s
 }
 
 // Read yields the records of an increment, which is complete only if they end without an error.

@@ -5,7 +5,7 @@
 //
 //	Head                           as in a backup
 //	Plugin ...                     all of them, if any has changed
-//	Table                          each table that exists, followed by its
+//	Table                          each table that has changed, followed by its
 //	  Entry, History, Erasures ... keys that have changed, new edits and new marks
 //	Erasures ...                   the new marks of tables that have been dropped
 //	Summary                        the next position
@@ -14,10 +14,14 @@
 // If the node cannot tell which keys have changed, it sends all, and sets [Table.IsWhole]. The answer to the zero Position
 // is thus a full backup. A position is valid at every member.
 //
+// Without [Request.OmitsIdle], and from a node of release 0.4.0, an increment has all tables that exist.
+//
 // Values of content tables only name their chunks. The follower asks for those that it lacks, one by one.
 package increment
 
 import (
+	"bytes"
+	"maps"
 	"slices"
 
 	"github.com/fxamacker/cbor/v2"
@@ -47,6 +51,8 @@ type Request struct {
 	Operation Operation `cbor:"1,keyasint"`
 	Since     Position  `cbor:"2,keyasint"`
 	Chunk     ref.Chunk `cbor:"3,keyasint"`
+	// OmitsIdle leaves out the tables that have not changed, and makes the Summary relative to Since.
+	OmitsIdle bool `cbor:"4,keyasint,omitempty"`
 }
 
 // Encode returns the body of the request.
@@ -92,6 +98,15 @@ type TablePosition struct {
 	HistoryID string `cbor:"4,keyasint,omitempty"`
 	// History has a number in each member's log of edits.
 	History map[string]uint64 `cbor:"5,keyasint,omitempty"`
+	// Definition is a hash of the table's definition, and Horizon its Record.Horizon. Release 0.4.0 sets neither.
+	Definition uint64 `cbor:"6,keyasint,omitempty"`
+	Horizon    int64  `cbor:"7,keyasint,omitempty"`
+}
+
+func (p TablePosition) equals(q TablePosition) bool {
+	isSameTable := p.ID == q.ID && p.HistoryID == q.HistoryID && p.Definition == q.Definition
+	hasSameKeys := bytes.Equal(p.Log, q.Log) && p.Rules == q.Rules && p.Horizon == q.Horizon
+	return isSameTable && hasSameKeys && maps.Equal(p.History, q.History)
 }
 
 // MarksPosition counts the marks that one incarnation of a node has learned of.

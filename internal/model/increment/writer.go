@@ -20,6 +20,9 @@ type Writer struct {
 	to         io.Writer
 	compressor *zstd.Encoder
 	encoder    *cbor.Encoder
+	// table is the last one that has begun. isTableOmitted is set while the increment has nothing of it.
+	table          Table
+	isTableOmitted bool
 }
 
 // NewWriter returns a writer that writes nothing until Begin, so that the node can still refuse the request.
@@ -59,10 +62,41 @@ func (w *Writer) Since(name, id string) (_ TablePosition, isKnown bool) {
 // BeginTable starts a table. next is its position after this increment, without the IDs.
 func (w *Writer) BeginTable(t Table, next TablePosition) error {
 	next.ID, next.HistoryID = t.ID, t.HistoryID
+	next.Definition = Hash([]any{t.Definition, t.HistoryID})
 	w.Summary.Position.Tables[t.Definition.Name] = next
-	w.Summary.Position.Definitions += Hash([]any{t.Definition, t.HistoryID})
+	w.Summary.Position.Definitions += next.Definition
 	w.Summary.HasChanges = w.Summary.HasChanges || t.IsWhole
-	return w.Write(Record{Table: &t})
+	w.table, w.isTableOmitted = t, true
+	since, _ := w.Since(t.Definition.Name, t.ID)
+	if mayBeIdle := !t.IsWhole && since.Definition == next.Definition; mayBeIdle && w.Request.OmitsIdle {
+		return nil
+	}
+	return w.includeTable()
+}
+
+// includeTable writes the record that starts the current table, unless the increment has it already.
+func (w *Writer) includeTable() error {
+	if !w.isTableOmitted {
+		return nil
+	}
+	w.isTableOmitted = false
+	return w.encode(Record{Table: &w.table})
+}
+
+// WriteHorizon writes the horizon of the current table's receipts.
+func (w *Writer) WriteHorizon(horizon int64) error {
+	name := w.table.Definition.Name
+	next := w.Summary.Position.Tables[name]
+	next.Horizon = horizon
+	w.Summary.Position.Tables[name] = next
+	since, _ := w.Since(name, w.table.ID)
+	isNew := horizon != since.Horizon
+	if horizon == 0 || w.isTableOmitted && !isNew {
+		return nil
+	}
+	// The next increment will not repeat it, so the follower must store this one.
+	w.Summary.HasChanges = w.Summary.HasChanges || isNew
+	return w.Write(Record{Horizon: horizon})
 }
 
 // WriteEntry writes the state of a key. A nil entry means that it is absent.
@@ -80,6 +114,16 @@ func (w *Writer) WriteHistory(h *archived.History) error { return w.Write(Record
 func (w *Writer) Write(r Record) error {
 	isChange := r.Entry != nil || r.History != nil || r.Erasures != nil
 	w.Summary.HasChanges = w.Summary.HasChanges || isChange
+	hasOwnMarks := r.Erasures != nil && r.Erasures.Table == w.table.Definition.Name
+	if isOfTable := r.Entry != nil || r.History != nil || r.Horizon != 0 || hasOwnMarks; isOfTable {
+		if err := w.includeTable(); err != nil {
+			return err
+		}
+	}
+	return w.encode(r)
+}
+
+func (w *Writer) encode(r Record) error {
 	if err := w.encoder.Encode(r); err != nil {
 		return fmt.Errorf("write the increment: %w", err)
 	}
@@ -91,7 +135,11 @@ func (w *Writer) Close() error {
 	if w.Summary.HasPlugins || w.Summary.Position.Definitions != w.Request.Since.Definitions {
 		w.Summary.HasChanges = true
 	}
-	if err := w.Write(Record{Summary: &w.Summary}); err != nil {
+	summary := w.Summary
+	if w.Request.OmitsIdle {
+		summary = summary.RelativeTo(w.Request.Since.Tables)
+	}
+	if err := w.encode(Record{Summary: &summary}); err != nil {
 		return err
 	}
 	return w.compressor.Close()

@@ -5,6 +5,7 @@
 // A [Follower] asks a node for an increment every few seconds (package increment). If that has changes, it stores the
 // increment with the chunks that the destination lacks, and then the next entry of the log. Only that entry makes them
 // count, so a crash leaves nothing but unused files. The entry has the follower's whole state (entry.go).
+// Neither repeats the tables that are idle (positions.go).
 //
 // An entry names its cluster, and the follower of another cluster is refused, unless that cluster was restored from the
 // destination while this entry was its last.
@@ -54,6 +55,7 @@
 //	log/THOUSANDS/NUMBER-ID    an entry, with its increment if that is small; in format 1, without -ID
 //	confirmed/THOUSANDS/NUMBER the confirmation of an entry; format 1 has none
 //	data/NUMBER-ID-PART        a part of a larger increment, or of a full backup
+//	data/NUMBER-ID-positions-N a copy of the positions of all tables, if there are many
 //	uses/NUMBER-ID-PART        the chunks that its values have, and their sizes
 //	erasures/NUMBER-ID-PART    its marks
 //	chunks/XX/NAME             a chunk, under its SHA-256, or an HMAC of that

@@ -16,7 +16,7 @@ type entry struct {
 	Author   string `cbor:"2,keyasint"`
 	Previous string `cbor:"3,keyasint,omitempty"`
 	Changes  stream `cbor:"4,keyasint"`
-	// Head and Summary are those of Changes.
+	// Head and Summary are those of Changes. The file has Summary relative to the base, if there is one.
 	Head       archive.Head      `cbor:"5,keyasint"`
 	Summary    increment.Summary `cbor:"6,keyasint"`
 	Generation generation        `cbor:"7,keyasint"`
@@ -32,9 +32,15 @@ type entry struct {
 	Emptied map[string]int64 `cbor:"11,keyasint,omitempty"`
 	// Checked is as of the last check before it.
 	Checked progress `cbor:"13,keyasint,omitzero"`
+	// Base is Changes.ID of the entry that has stored the base, or ""; see positions.go. NumRepeated counts the positions
+	// of idle tables that the entries since that one have had.
+	Base        string `cbor:"14,keyasint,omitempty"`
+	NumRepeated int    `cbor:"15,keyasint,omitempty"`
 
 	// name is that of its file.
 	name string
+	// base is nil until it has been loaded.
+	base positions
 }
 
 // generation describes a generation up to one of its entries.
@@ -67,6 +73,7 @@ func (e *entry) isContinuedBy(cluster *answer) bool {
 	return own.IsOf(theirs.Origins) && !theirs.IsBefore(own) || e.wasRestoredInto(cluster)
 }
 
+// hasTable needs the positions, as tablesWith does.
 func (e *entry) hasTable(name string) bool { return e.Summary.Position.Tables[name].ID != "" }
 
 // tablesWith returns the sorted names of those of its tables that are wanted.

@@ -55,7 +55,7 @@ func (x *erasures) appliesToEntry(table string, e *archive.Entry, created int64)
 
 // refresh adds the marks that the cluster has gained since the last call. The answer has only its head and summary.
 func (x *erasures) refresh(ctx context.Context) (*answer, error) {
-	a, err := ask(ctx, x.cluster, increment.Erasures, x.position)
+	a, err := ask(ctx, x.cluster, increment.Request{Operation: increment.Erasures, Since: x.position})
 	if err != nil {
 		return nil, err
 	}

@@ -134,6 +134,9 @@ func (f *Follower) refresh(ctx context.Context) error {
 		f.hasUnconfirmed = false
 		return nil
 	}
+	if err := f.cfg.Destination.maybeLoadPositions(ctx, end.last); err != nil {
+		return err
+	}
 	f.setEnd(end)
 	if !isOwn {
 		f.maintenance.stop()
@@ -195,7 +198,7 @@ func (f *Follower) setEnd(end logEnd) {
 	f.end, f.isLoaded = end, true
 	f.hasGoneBack, f.hasUnconfirmed = false, false
 	switch {
-	case end.isIntact():
+	case end.hasPosition():
 		f.position = end.last.Summary.Position
 		f.maintenance.noteEntry(end.last)
 	case end.last != nil:
@@ -207,7 +210,10 @@ func (f *Follower) setEnd(end logEnd) {
 
 // fetch returns the next increment, and reports whether it is a full backup.
 func (f *Follower) fetch(ctx context.Context) (_ *answer, isFull bool, _ error) {
-	a, err := ask(ctx, f.cfg.Node, increment.Changes, f.position)
+	// The entry that names a full backup has all tables. An option may have been changed while that was taken, and changed
+	// back before this increment. A restore would otherwise take it from the full backup.
+	omitsIdle := f.maintenance.full == nil
+	a, err := ask(ctx, f.cfg.Node, increment.Request{Operation: increment.Changes, Since: f.position, OmitsIdle: omitsIdle})
 	if err != nil || f.end.last == nil {
 		return a, true, err
 	}
@@ -216,7 +222,7 @@ func (f *Follower) fetch(ctx context.Context) (_ *answer, isFull bool, _ error) 
 	// New transactions soon make up for the lost versions, so this is remembered.
 	f.hasGoneBack = f.hasGoneBack || isSame && !last.isContinuedBy(a)
 	if isSame && !f.hasGoneBack {
-		return a, !f.end.isIntact(), nil
+		return a, !f.end.hasPosition(), nil
 	}
 	a.spool.close()
 	f.maintenance.stop()
@@ -228,7 +234,7 @@ func (f *Follower) fetch(ctx context.Context) (_ *answer, isFull bool, _ error) 
 		f.position = a.summary.Position // so that the node does not send whole tables in every round
 		return nil, false, ErrWentBack
 	}
-	a, err = ask(ctx, f.cfg.Node, increment.Changes, increment.Position{Origins: a.head.Lineage.Origins})
+	a, err = ask(ctx, f.cfg.Node, increment.Request{Operation: increment.Changes, Since: increment.Position{Origins: a.head.Lineage.Origins}})
 	return a, true, err
 }
 
@@ -247,6 +253,10 @@ func (f *Follower) append(ctx context.Context, a *answer, isFull bool) error {
 		return err
 	}
 	e := f.nextEntry(last, a, changes, isFull)
+	if err := f.cfg.Destination.chooseBase(ctx, e, last); err != nil {
+		f.cfg.Destination.discard(ctx, &e.Changes)
+		return err
+	}
 	f.hasUnconfirmed = true
 	if err := f.cfg.Destination.appendEntry(ctx, e); err != nil {
 		return err
@@ -287,7 +297,7 @@ func (f *Follower) nextEntry(last *entry, a *answer, changes stream, isFull bool
 // appendEntry stores and confirms an entry. It returns ErrStandby if another one has the same number. Both then stay, since
 // a third follower may already have continued either.
 func (d Destination) appendEntry(ctx context.Context, e *entry) error {
-	if err := d.writeAs(ctx, e.name, e); err != nil {
+	if err := d.writeAs(ctx, e.name, e.stored()); err != nil {
 		return err
 	}
 	switch hasSibling, err := d.hasSibling(ctx, e); {

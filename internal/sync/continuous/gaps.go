@@ -3,8 +3,9 @@ package continuous
 // Reading the streams of a state, and with Selection.SkipsDamaged all of them that can be read.
 //
 // An increment has the whole state of each key that it names. Without it, a key that has changed again is right, and any
-// other is as it was before. Without a full backup, the generation before it takes its place, because the increments of
-// both form one series.
+// other is as it was before. The same is true of a table's definition, so a table that was created in it and has been idle
+// since is missing. Without a full backup, the generation before it takes its place, because the increments of both
+// form one series.
 
 import (
 	"bytes"
@@ -62,6 +63,9 @@ func (s *State) readEnd(ctx context.Context, end logEnd) (*entry, error) {
 	bad := s.skippable(err)
 	if bad == nil {
 		return last, err
+	}
+	if err := s.from.loadPositions(ctx, end.last); err != nil {
+		return nil, err
 	}
 	run := skippedRun{lowest: end.last.Number + 1, files: []FileError{*bad}}
 	s.addGap(run, end.last, end.last.tablesWith(s.selection.wants))
@@ -169,6 +173,9 @@ func (r *backwardReader) finish(ctx context.Context) error {
 	}
 	for _, run := range r.runs {
 		older, err := s.from.lastReadable(ctx, run.previous, run.lowest-1, r.number)
+		if err == nil {
+			err = s.from.maybeLoadPositions(ctx, older, run.newer)
+		}
 		if err != nil {
 			return err
 		}
@@ -191,7 +198,7 @@ func (s *State) addGap(run skippedRun, older *entry, tables []string) {
 	if run.newer != nil {
 		gap.To = run.newer.Head.Time()
 	}
-	isBounded := older != nil && run.newer != nil
+	isBounded := older != nil && run.newer != nil && older.hasPositions() && run.newer.hasPositions()
 	if isBounded {
 		gap.HasPlugins = older.Summary.Position.Plugins != run.newer.Summary.Position.Plugins
 	}
@@ -212,5 +219,6 @@ func mayDiffer(name string, older, newer increment.Position) bool {
 	if hasOwnLog := len(b.Log) > 0; !hasOwnLog && older.StrongVersion != newer.StrongVersion {
 		return true
 	}
-	return a.ID != b.ID || a.Rules != b.Rules || !bytes.Equal(a.Log, b.Log)
+	hasOtherDefinition := a.Definition != 0 && a.Definition != b.Definition
+	return hasOtherDefinition || a.ID != b.ID || a.Rules != b.Rules || !bytes.Equal(a.Log, b.Log)
 }

@@ -255,6 +255,9 @@ type logEnd struct {
 func (e logEnd) isIntact() bool    { return e.last != nil && e.last.Number == e.number }
 func (e logEnd) isConfirmed() bool { return e.confirmed.ID != "" }
 
+// hasPosition reports whether increments can follow the end. Otherwise it takes a full backup.
+func (e logEnd) hasPosition() bool { return e.isIntact() && e.last.hasPositions() }
+
 func (e logEnd) isSameAs(other logEnd) bool {
 	return e.number == other.number && e.confirmed == other.confirmed && e.id() == other.id() && e.isIntact() == other.isIntact()
 }

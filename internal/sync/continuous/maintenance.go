@@ -132,7 +132,7 @@ func (m *maintenance) startFull(ctx context.Context) {
 }
 
 func (f *Follower) storeFull(ctx context.Context, u *upload, after uint64, position increment.Position) (stream, error) {
-	a, err := ask(ctx, f.cfg.Node, increment.Full, increment.Position{Origins: position.Origins})
+	a, err := ask(ctx, f.cfg.Node, increment.Request{Operation: increment.Full, Since: increment.Position{Origins: position.Origins}})
 	if err != nil {
 		return stream{}, err
 	}

@@ -44,18 +44,25 @@ func (s *State) chooseMembers(ctx context.Context, into Cluster, cluster *answer
 
 func (s *State) readLatestMembers(ctx context.Context, chosen *entry, end logEnd) error {
 	for _, name := range s.LatestMembers {
-		for e, err := range s.from.ancestry(ctx, end.id(), end.number, chosen.Number) {
-			if err == nil && !e.hasTable(name) {
-				continue // it has been dropped
-			}
-			if err == nil {
-				s.head.HasIndexesOrBags = s.head.HasIndexesOrBags || e.Head.HasIndexesOrBags
-				err = s.readTables(ctx, &merger{state: s, wants: func(table string) bool { return table == name }}, e, end)
-			}
-			if err != nil {
-				return fmt.Errorf("%w: %w", ErrLatestMembers, err)
-			}
-			break
+		if err := s.readLatestOf(ctx, name, chosen, end); err != nil {
+			return fmt.Errorf("%w: %w", ErrLatestMembers, err)
+		}
+	}
+	return nil
+}
+
+// readLatestOf reads a table as of the last entry that has it. It may have been dropped since.
+func (s *State) readLatestOf(ctx context.Context, name string, chosen *entry, end logEnd) error {
+	for e, err := range s.from.ancestry(ctx, end.id(), end.number, chosen.Number) {
+		if err == nil {
+			err = s.from.loadPositions(ctx, e)
+		}
+		if err != nil {
+			return err
+		}
+		if e.hasTable(name) {
+			s.head.HasIndexesOrBags = s.head.HasIndexesOrBags || e.Head.HasIndexesOrBags
+			return s.readTables(ctx, &merger{state: s, wants: func(table string) bool { return table == name }}, e, end)
 		}
 	}
 	return nil

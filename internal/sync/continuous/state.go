@@ -141,6 +141,9 @@ func (s *State) choose(ctx context.Context, end logEnd) (chosen *entry, err erro
 	} else {
 		chosen, err = s.from.entryAt(ctx, end.last, s.selection.At)
 	}
+	if err == nil {
+		err = s.from.loadPositions(ctx, chosen)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -21,6 +21,8 @@ type stream struct {
 	NumData     int `cbor:"3,keyasint,omitempty"`
 	NumUses     int `cbor:"4,keyasint,omitempty"`
 	NumErasures int `cbor:"5,keyasint,omitempty"`
+	// NumBases counts the copies of the base that its entry has stored; see positions.go.
+	NumBases int `cbor:"8,keyasint,omitempty"`
 	// HasLinkedMarks says that all its marks are in those files, as a marksFile each. It is false in format 1.
 	HasLinkedMarks bool `cbor:"7,keyasint,omitempty"`
 	// Bytes includes the chunks that were uploaded for it.
@@ -41,6 +43,9 @@ func (s *stream) files() (names []string) {
 	add(dataFolder, s.NumData)
 	add(usesFolder, s.NumUses)
 	add(erasuresFolder, s.NumErasures)
+	for i := range s.NumBases {
+		names = append(names, baseName(s.ID, i))
+	}
 	return names
 }
 

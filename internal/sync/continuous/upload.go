@@ -43,9 +43,9 @@ type answer struct {
 }
 
 // ask returns an answer whose spool the caller must close.
-func ask(ctx context.Context, node Node, op increment.Operation, since increment.Position) (*answer, error) {
+func ask(ctx context.Context, node Node, request increment.Request) (*answer, error) {
 	a := new(answer)
-	err := node.BackupIncrement(ctx, &a.spool, increment.Request{Operation: op, Since: since})
+	err := node.BackupIncrement(ctx, &a.spool, request)
 	if err == nil {
 		err = a.each(func(r increment.Record) error {
 			a.head, a.summary = cmp.Or(a.head, r.Head), r.Summary
@@ -59,6 +59,7 @@ func ask(ctx context.Context, node Node, op increment.Operation, since increment
 		a.spool.close()
 		return nil, fmt.Errorf("read from the cluster: %w", err)
 	}
+	a.summary = new(a.summary.Completed(request.Since.Tables))
 	return a, nil
 }
 

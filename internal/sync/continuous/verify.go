@@ -1,6 +1,7 @@
 package continuous
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -53,6 +54,8 @@ type verifier struct {
 	// full is the ID of the last full backup that has been read.
 	full         string
 	isFullIntact bool
+	// lostBase is the last base that had no intact copy.
+	lostBase string
 	// candidate is the latest entry that needs none of the bad files so far.
 	candidate *entry
 	// failure is the first error that is not about a file.
@@ -74,7 +77,7 @@ func (v *verifier) run(ctx context.Context, end logEnd) error {
 	for e, err := range v.from.ancestry(ctx, end.id(), number, min(all[len(all)-1].Generation.After+1, end.last.Oldest)) {
 		isIntact := v.count(err) && v.checkStream(ctx, &e.Changes)
 		isRestorable := err == nil && number >= end.last.Oldest && v.checkFull(ctx, e.Generation.Full)
-		v.updateCandidate(e, number, isIntact, isRestorable)
+		v.updateCandidate(e, number, isIntact, isRestorable && v.hasBase(ctx, e))
 		if v.failure != nil {
 			return v.failure
 		}
@@ -118,6 +121,18 @@ func (v *verifier) count(err error) bool {
 		v.failure = err
 	}
 	return err == nil
+}
+
+// hasBase reports whether an entry that may become the candidate has its positions. checkStream counts the files.
+func (v *verifier) hasBase(ctx context.Context, e *entry) bool {
+	if v.candidate != nil || e.Base != "" && e.Base == v.lostBase {
+		return false
+	}
+	v.failure = cmp.Or(v.failure, v.from.maybeLoadPositions(ctx, e))
+	if !e.hasPositions() {
+		v.lostBase = e.Base
+	}
+	return e.hasPositions()
 }
 
 func (v *verifier) checkFull(ctx context.Context, s *stream) bool {

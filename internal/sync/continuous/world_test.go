@@ -126,7 +126,11 @@ func (w *world) restoreSelection(selection continuous.Selection) (map[string]str
 type node struct {
 	lineage archive.Lineage
 	isEmpty bool
-	skew    atomic.Int64
+	// isOld makes it answer with all tables, as release 0.4.0 does.
+	isOld bool
+	// duringFull changes the node for a full backup, and returns the function that changes it back.
+	duringFull func() (undo func())
+	skew       atomic.Int64
 	// refusesFull fails the full backups that are taken beside the increments.
 	refusesFull atomic.Bool
 
@@ -134,6 +138,14 @@ type node struct {
 	values  map[string]string
 	chunks  map[ref.Hash]string
 	changed []string
+	// others has further tables, which have no keys.
+	others map[string]otherTable
+}
+
+type otherTable struct {
+	id      string
+	options kv.TableOptions
+	horizon int64
 }
 
 // set deletes a key if the value is empty.
@@ -168,6 +180,10 @@ func (n *node) BackupIncrement(_ context.Context, to io.Writer, r increment.Requ
 	if r.Operation == increment.Full && n.refusesFull.Load() {
 		return kv.ErrOverloaded
 	}
+	if r.Operation == increment.Full && n.duringFull != nil {
+		defer n.duringFull()()
+	}
+	r.OmitsIdle = r.OmitsIdle && !n.isOld
 	w := increment.NewWriter(to, r)
 	w.Summary.Position.StrongVersion = uint64(len(n.changed))
 	err := w.Begin(archive.Head{Made: time.Now().Add(time.Duration(n.skew.Load())).UnixMilli(), Lineage: &n.lineage})
@@ -187,6 +203,11 @@ func (n *node) BackupIncrement(_ context.Context, to io.Writer, r increment.Requ
 	}
 	for key, e := range entries {
 		err = cmp.Or(err, w.WriteEntry(key, e))
+	}
+	for name, t := range n.others {
+		_, isKnown := w.Since(name, t.id)
+		about := increment.Table{Definition: archive.Table{Name: name, Options: t.options}, ID: t.id, IsWhole: !isKnown}
+		err = cmp.Or(err, w.BeginTable(about, increment.TablePosition{Log: []byte(name)}), w.WriteHorizon(t.horizon))
 	}
 	return cmp.Or(err, w.Close())
 }
