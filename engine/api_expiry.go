@@ -228,7 +228,7 @@ type tablePart struct {
 
 // expiring lists the partitions that have keys with an expiry time and that this node must sweep.
 func (s *sweeper) expiring() (parts []tablePart) {
-	for _, t := range s.shared.store.sortedTables() {
+	for _, t := range s.shared.store.tablesWhere((*table).hasHadExpiries) {
 		for _, p := range t.parts {
 			if p.expires.Load() && s.members.homeOf(t, "") == s.shared.cfg.Actor {
 				parts = append(parts, tablePart{t, p})

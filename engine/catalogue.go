@@ -188,14 +188,35 @@ func (s *store) refresh(keys []string) []Event {
 			events = append(events, s.alignLocked(name)...)
 		}
 	}
-	s.alignExpiryRulesLocked()
-	s.alignMergeModesLocked()
-	events = append(events, s.alignChecksLocked()...)
-	s.alignCachesLocked()
+	affected := s.affectedTablesLocked(keys)
+	s.alignExpiryRulesLocked(affected)
+	s.alignMergeModesLocked(affected)
+	events = append(events, s.alignChecksLocked(affected)...)
+	if len(s.caches.list()) > 0 || slices.ContainsFunc(affected, (*table).evicts) {
+		s.alignCachesLocked()
+	}
 	s.wakeIndexer() // conflicts may resolve differently
 	s.inviteLocked()
 	s.noteContentLocked(len(s.facts.Markers) > 0)
 	return events
+}
+
+// affectedTablesLocked returns the open tables whose handlers or options may depend on the given catalogue keys. The
+// caller must not modify the result.
+func (s *store) affectedTablesLocked(keys []string) (tables []*table) {
+	for _, key := range keys {
+		name, isOfOneTable := strings.CutPrefix(key, catalogue.KeyTable)
+		if !isOfOneTable {
+			name, isOfOneTable = strings.CutPrefix(key, catalogue.KeyHandler)
+		}
+		if !isOfOneTable {
+			return s.sorted
+		}
+		if t, isOpen := s.tables[name]; isOpen {
+			tables = append(tables, t)
+		}
+	}
+	return tables
 }
 
 // alignLocked opens, replaces or closes a table to match the catalogue. Tables are replaced, never
@@ -215,20 +236,22 @@ func (s *store) alignLocked(name string) []Event {
 		}
 	}
 	if promoted := s.promoteStagedLocked(name, want); promoted != nil {
-		s.tables[name], have, open = promoted, promoted, true
+		s.setTableLocked(promoted)
+		have, open = promoted, true
 		s.countOpenTablesLocked()
 	}
 	switch {
 	case live && !open:
 		t := newTable(name, want.Epoch, want.Options, s.self)
 		t.storageChange, t.isPersistent = want.Shift, want.IsKept()
-		s.tables[name] = t
+		s.setTableLocked(t)
 		s.openLocked(t)
 	case live && (have.options != want.Options || have.storageChange != want.Shift):
 		same := *have // the new options win, but the key index stays as it was built
 		same.options, same.storageChange, same.isPersistent = want.Options, want.Shift, want.IsKept()
 		same.traits, same.schema = kinds.TraitsOf(&same.options), schema.New(same.options.Schema)
-		if s.tables[name] = &same; same.isPerSite() != have.isPerSite() {
+		s.setTableLocked(&same)
+		if same.isPerSite() != have.isPerSite() {
 			s.scopeChanges.Add(1)
 		}
 		s.placeTable(&same)
@@ -252,7 +275,7 @@ func (s *store) openLocked(t *table) {
 
 // closeLocked removes a table from the store.
 func (s *store) closeLocked(t *table) {
-	delete(s.tables, t.name)
+	s.removeTableLocked(t.name)
 	s.releaseLocked(t)
 	s.mergedValues.erase(t.name, func(string, clock.Timestamp) bool { return true })
 }
@@ -269,6 +292,7 @@ func (s *store) releaseLocked(t *table) {
 	s.countOpenTablesLocked()
 	t.log.Close()
 	t.endWait()
+	s.closed.Add(1)
 	s.opened.Add(1)
 }
 

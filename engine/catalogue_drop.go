@@ -223,6 +223,7 @@ func (s *store) learnTableLocked(name string) (events []Event) {
 		}
 	}
 	s.creations[name] = creationsIn(s.codec, versions)
+	s.relearned = append(s.relearned, name)
 	if _, differ := s.facts.Learn(key, versions); differ {
 		events = append(events, optionsDiffer(name, s.facts.Tables[name]))
 		events = append(events, s.contentClashLocked(name, versions)...)

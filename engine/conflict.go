@@ -104,7 +104,7 @@ type conflictManager struct {
 	// overlapEvents limits the events of each table. journalEpochs is what the journal last learned of
 	// the tables.
 	overlapEvents map[string]overlapEvents
-	journalEpochs map[string]uint64
+	journalEpochs knownEpochs
 	reportSender  reports.Sender[clock.Actor]
 }
 

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/kvnode/kvnode/engine/internal/catalogue"
 	"github.com/kvnode/kvnode/engine/internal/replica"
 	journallog "github.com/kvnode/kvnode/internal/features/journal"
 	"github.com/kvnode/kvnode/kv"
@@ -483,11 +484,42 @@ func (sh *sharedState) flushJournal() {
 func (s *store) tableEpochs() map[string]uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
+	return s.tableEpochsLocked()
+}
+
+func (s *store) tableEpochsLocked() map[string]uint64 {
 	epochs := make(map[string]uint64, len(s.facts.Tables))
 	for name, fact := range s.facts.Tables {
 		epochs[name] = fact.Epoch
 	}
 	return epochs
+}
+
+// knownEpochs is a result of tableEpochs, with the facts from which it was derived.
+type knownEpochs struct {
+	byTable map[string]uint64
+	facts   *catalogue.Facts
+}
+
+// takeEpochs is tableEpochs for the step. It looks only at the tables whose records have changed since its last result,
+// which it does not modify.
+func (s *store) takeEpochs(last knownEpochs) (_ knownEpochs, hasChanged bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	names := s.relearned
+	s.relearned = nil
+	if last.facts != s.facts { // the incarnation is new, or a standalone node has set its catalogue aside
+		next := knownEpochs{s.tableEpochsLocked(), s.facts}
+		return next, !maps.Equal(next.byTable, last.byTable)
+	}
+	if !slices.ContainsFunc(names, func(name string) bool { return last.byTable[name] != s.facts.Tables[name].Epoch }) {
+		return last, false
+	}
+	next := knownEpochs{maps.Clone(last.byTable), s.facts}
+	for _, name := range names {
+		next.byTable[name] = s.facts.Tables[name].Epoch
+	}
+	return next, true
 }
 
 // dropJournalEntries removes the entries of dropped tables from the log. The recent ones stay until they
@@ -499,14 +531,15 @@ func (c *conflictManager) dropJournalEntries() {
 			store.Move(m.Table, m.From, m.To)
 		}
 	}
-	epochs := c.shared.store.tableEpochs()
-	if maps.Equal(epochs, c.journalEpochs) {
+	next, hasChanged := c.shared.store.takeEpochs(c.journalEpochs)
+	before, epochs := c.journalEpochs.byTable, next.byTable
+	c.journalEpochs = next
+	if !hasChanged {
 		return
 	}
-	isDropped := func(table string) bool { return epochs[table] != c.journalEpochs[table] && c.journalEpochs[table] != 0 }
+	isDropped := func(table string) bool { return epochs[table] != before[table] && before[table] != 0 }
 	maps.DeleteFunc(c.overlapEvents, func(table string, _ overlapEvents) bool { return isDropped(table) })
 	c.shared.journal.drop(epochs, isDropped)
-	c.journalEpochs = epochs
 }
 
 // move keeps the entries of a table that continues in another epoch.

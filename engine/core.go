@@ -10,6 +10,7 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/catalogue"
+	"github.com/kvnode/kvnode/engine/internal/merge"
 )
 
 // Core is the node's state machine: inputs go in, effects come out. It reads the wall clock only
@@ -63,6 +64,10 @@ type Core struct {
 	handlers     map[string]catalogue.Handler
 	// localsToPrune lists the partitions of local tables that may have ancestries to prune.
 	localsToPrune []*partition
+	// seenClosed is store.closed when the lists of partitions were last cleared of closed ones.
+	seenClosed uint64
+	// lastEditView is the view of the last collection, or nil if the node was not ready then.
+	lastEditView *merge.View
 	// restorersAbsentSince has the time since which each actor with a staged table is unreachable.
 	restorersAbsentSince map[clock.Actor]time.Time
 	// wasReady says whether the node was ready at the end of the last step.
@@ -349,7 +354,7 @@ func (c *Core) updateRoutes() {
 // announceHandlers notifies the watchers of each table whose handler has changed, since its
 // conflicts may now resolve differently.
 func (c *Core) announceHandlers() {
-	for _, t := range c.shared.store.sortedTables() {
+	for _, t := range c.shared.store.tablesWithHandlers() {
 		rec, _ := c.shared.store.handler(t)
 		if c.handlers[t.name] == rec {
 			continue

@@ -92,8 +92,10 @@ func (c *Core) collectEditsLocked(p *partition, v merge.View) {
 	}
 	hasWork := p.threeWay.Load() || p.rep.Edits().Len() > 0
 	if !c.boot.ready || !hasWork {
+		p.withEditView = nil
 		return
 	}
+	p.withEditView = p.rep
 	if p.rep.CollectEdits(v) {
 		c.noteActivity()
 	}
@@ -178,7 +180,8 @@ func (reduceHistory) effect() {}
 // historyUse returns the memory that the records take, and its bound.
 func (sh *sharedState) historyUse() (used, limit int64) {
 	var data int64
-	for _, t := range sh.store.sortedTables() {
+	mayCount := func(t *table) bool { return t.isAwake() || t.isThreeWay() }
+	for _, t := range sh.store.tablesWhere(mayCount) {
 		for _, p := range t.parts {
 			p.view(func(r *replica.Replica) {
 				used += r.Edits().Bytes()

@@ -34,9 +34,9 @@ func (t *table) mergeMode() kv.MergeMode {
 	return kv.MergeThreeWay
 }
 
-// alignMergeModesLocked gives the partitions of all tables the mode of their handler record.
-func (s *store) alignMergeModesLocked() {
-	for _, t := range s.tables {
+// alignMergeModesLocked gives the partitions of the tables the mode of their handler record.
+func (s *store) alignMergeModesLocked(tables []*table) {
+	for _, t := range tables {
 		rec, _ := s.facts.Handler(t.name, t.epoch, t.options.Handler)
 		if is := rec.RecordsEdits(); is != t.isThreeWay() {
 			updateAll(t.partitions(), func() {

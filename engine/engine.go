@@ -278,7 +278,7 @@ func (e *Engine) prepare() {
 // has become available or unavailable.
 func (e *Engine) prepareHandlers(ctx context.Context) error {
 	changed, err := e.shared.loader.prepare(ctx)
-	for _, t := range e.shared.store.sortedTables() {
+	for _, t := range e.shared.store.tablesWithHandlers() {
 		e.shared.noteStamps(t)
 		if rec, ok := e.shared.store.handler(t); ok && slices.Contains(changed, moduleOf(rec)) {
 			t.log.Rejudge(t.conflicts()...)

@@ -110,9 +110,7 @@ func (b *boot) awaits(p *peer) bool {
 func (b *boot) recountKeys() uint64 {
 	b.keys = 0
 	for _, t := range b.shared.store.sortedTables() {
-		for _, p := range t.parts {
-			b.keys += uint64(p.numKeys())
-		}
+		b.keys += t.activity.totalKeys()
 	}
 	return b.keys
 }

@@ -136,7 +136,7 @@ func TestNoTableStaysWhenAStandaloneNodeSetsAsideWhatItHas(t *testing.T) {
 		space.mu.RUnlock()
 		runtime.Gosched()
 	}
-	space.tables["late"] = newTable("late", 1, kv.TableOptions{}, space.self)
+	space.setTableLocked(newTable("late", 1, kv.TableOptions{}, space.self))
 	space.mu.RUnlock()
 	require.Len(t, (<-aside).tables, 1)
 	require.Empty(t, space.tables)

@@ -223,7 +223,11 @@ func (c *Core) tickMemory() {
 func (c *Core) countTables(tables []*table) (hasOutdated bool) {
 	a, mustForget := &c.shared.store.memory, c.shared.mustForgetDeleted()
 	var history int64
-	count := func(p *partition) {
+	parts := []*partition{c.shared.store.catalogue}
+	for _, t := range tables {
+		parts = t.appendAwake(parts)
+	}
+	for _, p := range parts {
 		p.update(func(r *replica.Replica) {
 			if mustForget && r.ForgetDeleted() {
 				c.noteActivity()
@@ -232,12 +236,6 @@ func (c *Core) countTables(tables []*table) (hasOutdated bool) {
 			hasOutdated = hasOutdated || r.HasOutdated()
 			p.memory.count(r.Memory())
 		})
-	}
-	count(c.shared.store.catalogue)
-	for _, t := range tables {
-		for _, p := range t.parts {
-			count(p)
-		}
 	}
 	a.history.Store(history)
 	c.shared.store.countIndexes()
@@ -455,7 +453,10 @@ func (c *Core) releaseClosedTables() {
 	if len(a.scrubbing) > 0 && a.scrubbing[0].isClosed.Load() {
 		a.at = replica.Scrub{}
 	}
-	a.scrubbing, c.localsToPrune = stillOpen(a.scrubbing), stillOpen(c.localsToPrune)
+	if closed := c.shared.store.closed.Load(); closed != c.seenClosed {
+		c.seenClosed = closed
+		a.scrubbing, c.localsToPrune = stillOpen(a.scrubbing), stillOpen(c.localsToPrune)
+	}
 	maps.DeleteFunc(a.corrupt, func(id corruptID, _ *corruptKey) bool { return id.p.isClosed.Load() })
 	deleteClosed(a.diverging)
 	deleteClosed(a.investigations)

@@ -190,7 +190,7 @@ func (e *Engine) upgradeBuiltins(ctx context.Context) error {
 		return nil
 	}
 	var errs []error
-	for _, t := range e.shared.store.sortedTables() {
+	for _, t := range e.shared.store.tablesWithHandlers() {
 		if err := e.upgradeBuiltin(ctx, t); !errors.Is(err, errAbsentAtSwitch) { // it is repeated when they are back
 			errs = append(errs, err)
 		}

@@ -365,12 +365,11 @@ func (s *store) activeHandlers() []catalogue.Handler {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	var out []catalogue.Handler
-	for _, name := range slices.Sorted(maps.Keys(s.tables)) {
-		t := s.tables[name]
+	for _, t := range s.tablesWithHandlersLocked() {
 		if r, ok := s.facts.Handler(t.name, t.epoch, t.options.Handler); ok && !slices.Contains(out, r) {
 			out = append(out, r)
 		}
-		if r, ok := s.facts.Shadow(name, t.epoch); ok && !slices.Contains(out, r) {
+		if r, ok := s.facts.Shadow(t.name, t.epoch); ok && !slices.Contains(out, r) {
 			out = append(out, r)
 		}
 	}

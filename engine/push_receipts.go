@@ -75,7 +75,7 @@ func (c *Core) dropReceipts(known []clock.Actor) {
 		return
 	}
 	c.nextReceiptDrop = c.now.Add(receiptDropInterval)
-	for _, t := range c.shared.store.sortedTables() {
+	for _, t := range c.shared.store.tablesWhere((*table).hasHadReceipts) {
 		watermarks := receipt.Watermarks{}
 		for _, p := range t.parts {
 			p.view(func(r *replica.Replica) { r.Receipts().AddDue(watermarks) })
@@ -170,7 +170,7 @@ func (c *Core) forgetDevices() {
 	now, isConfirmed := c.process.clusterClock.safeTime(c.shared.published.Load(), c.now, c.wall)
 	mayRaise := isConfirmed && c.leaving == nil && !c.shared.frozen.Load()
 	limit, known := c.shared.cutoff(timeOf(now), c.shared.cfg.ForgetDevicesAfter).UnixMilli(), c.members.knownActors()
-	for _, t := range c.shared.store.sortedTables() {
+	for _, t := range c.shared.store.tablesWhere((*table).hasHadReceipts) {
 		for _, p := range t.parts {
 			var raised []replica.Reissued
 			p.update(func(r *replica.Replica) {
@@ -231,7 +231,7 @@ func (rt *receiptTotals) maybeUpdate(s *store) {
 // updateLocked returns the tables that it has counted.
 func (rt *receiptTotals) updateLocked(s *store) map[string]*table {
 	totals, tables := rt.totals, map[string]*table{}
-	for _, t := range s.sortedTables() {
+	for _, t := range s.tablesWhere((*table).hasHadReceipts) {
 		tables[t.name] = t
 		totals.Update(t.name, func(visit func(int, *receipt.Store)) {
 			for i, p := range t.parts {

@@ -29,12 +29,17 @@ type store struct {
 	// mu guards the fields down to dropped. A partition's lock is taken after it, never before.
 	mu     sync.RWMutex
 	tables map[string]*table
-	facts  *catalogue.Facts
+	// sorted has the same tables, by name. withHandlers has the sorted names of those in tablesWithHandlers.
+	sorted       []*table
+	withHandlers []string
+	facts        *catalogue.Facts
 	stagedTables
 	// creations holds, by table, the creation records from which the facts were derived. moved
 	// lists the epoch moves that the step has yet to process.
 	creations map[string][]creation
 	moved     []Moved
+	// relearned names the tables whose records have changed since the last takeEpochs.
+	relearned []string
 	// dropped lists the tables that other nodes have dropped, and that the step has yet to process.
 	dropped []droppedTable
 
@@ -51,6 +56,8 @@ type store struct {
 	unwrittenEdits editQueue
 	// opened is incremented whenever a table is opened or closed.
 	opened atomic.Uint64
+	// closed is incremented after a table is closed.
+	closed atomic.Uint64
 	// scopeChanges is incremented whenever the scope of a table changes.
 	scopeChanges atomic.Uint64
 	// viewsVersion is incremented whenever some table's conflicts may resolve differently.
@@ -195,13 +202,30 @@ func (s *store) sortedTables() []*table {
 	return s.sortedTablesLocked()
 }
 
-func (s *store) sortedTablesLocked() []*table {
-	out := make([]*table, 0, len(s.tables))
-	for _, t := range s.tables {
-		out = append(out, t)
+func (s *store) sortedTablesLocked() []*table { return slices.Clone(s.sorted) }
+
+// setTableLocked adds a table, or replaces the one with its name.
+func (s *store) setTableLocked(t *table) {
+	s.tables[t.name] = t
+	if i, isOpen := s.positionLocked(t.name); isOpen {
+		s.sorted[i] = t
+	} else {
+		s.sorted = slices.Insert(s.sorted, i, t)
 	}
-	slices.SortFunc(out, func(a, b *table) int { return strings.Compare(a.name, b.name) })
-	return out
+}
+
+func (s *store) removeTableLocked(name string) {
+	delete(s.tables, name)
+	if i, isOpen := s.positionLocked(name); isOpen {
+		s.sorted = slices.Delete(s.sorted, i, i+1)
+	}
+	if i, isNoted := slices.BinarySearch(s.withHandlers, name); isNoted {
+		s.withHandlers = slices.Delete(s.withHandlers, i, i+1)
+	}
+}
+
+func (s *store) positionLocked(name string) (_ int, isOpen bool) {
+	return slices.BinarySearchFunc(s.sorted, name, func(t *table, name string) int { return strings.Compare(t.name, name) })
 }
 
 // handler returns the active handler record of an open table; see catalogue.Facts.Handler.
@@ -209,6 +233,27 @@ func (s *store) handler(t *table) (catalogue.Handler, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.facts.Handler(t.name, t.epoch, t.options.Handler)
+}
+
+// tablesWithHandlers returns the open tables that have, or have had, a handler record or a shadow record, sorted by name.
+func (s *store) tablesWithHandlers() []*table {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.tablesWithHandlersLocked()
+}
+
+func (s *store) tablesWithHandlersLocked() []*table {
+	tables := make([]*table, len(s.withHandlers))
+	for i, name := range s.withHandlers {
+		tables[i] = s.tables[name]
+	}
+	return tables
+}
+
+func (s *store) noteHandlerLocked(table string) {
+	if i, isNoted := slices.BinarySearch(s.withHandlers, table); !isNoted {
+		s.withHandlers = slices.Insert(s.withHandlers, i, table)
+	}
 }
 
 // handlers is handler together with the earlier records.
@@ -317,12 +362,11 @@ func (s *store) putBack(ps []*partition) {
 func (s *store) tablesWhere(is func(*table) bool) (out []*table) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	for _, t := range s.tables {
+	for _, t := range s.sorted {
 		if is(t) {
 			out = append(out, t)
 		}
 	}
-	slices.SortFunc(out, func(a, b *table) int { return strings.Compare(a.name, b.name) })
 	return out
 }
 

@@ -15,7 +15,7 @@ func (c *Core) collect() {
 	known, connected := c.members.knownActors(), c.members.reapers()
 	awaited := c.members.withForgotten(known)
 	view, hasDueReceipts := c.members.editView(awaited), false
-	for _, p := range c.shared.everyPartition() {
+	for _, p := range c.partitionsToCollect(view) {
 		reaped, needTombstones := false, known
 		if p.threeWay.Load() {
 			needTombstones = awaited
@@ -39,6 +39,31 @@ func (c *Core) collect() {
 		c.dropReceipts(known)
 	}
 	c.reapLocals()
+}
+
+// partitionsToCollect returns those of everyPartition that may have garbage, or must learn of the view.
+func (c *Core) partitionsToCollect(view merge.View) []*partition {
+	last := c.lastEditView
+	c.lastEditView = nil
+	if c.boot.ready {
+		c.lastEditView = &view
+	}
+	if isKnown := last != nil && last.ID == view.ID && slices.Equal(last.Present, view.Present); !isKnown {
+		return c.shared.everyPartition()
+	}
+	parts := []*partition{c.shared.store.catalogue}
+	for _, t := range c.shared.store.allTables() {
+		switch hasAbsentMembers := view.ID != 0; {
+		case !t.isReplicated():
+			// reapLocals collects it.
+		case hasAbsentMembers && t.isThreeWay():
+			// Even a partition without records notes when it has caught up with the present members.
+			parts = append(parts, t.parts[:]...)
+		default:
+			parts = t.appendAwake(parts)
+		}
+	}
+	return parts
 }
 
 // Reaped is a mutation with which a node removed a tombstone: a visible delete that was all that
@@ -79,7 +104,7 @@ func (c *Core) reapLocals() {
 		if t.isReplicated() {
 			continue
 		}
-		for _, p := range t.parts {
+		for _, p := range t.appendAwake(nil) {
 			p.update(func(r *replica.Replica) {
 				if c.collectEditsLocked(p, merge.View{}); c.reapLocked(p, nil, nil) {
 					dropReplicationState(r)
@@ -158,11 +183,15 @@ func (c *Core) pruneHistory() {
 	}
 	s.unprunedBytes.Store(0)
 	c.nextHistoryPrune = c.now.Add(historyPruneInterval)
+	now, before := stampAfter(c.process.runTime), stampAfter(max(c.process.runTime-historyRetention, 0))
 	var parts []*partition
 	for _, t := range s.sortedTables() {
-		parts = append(parts, t.parts[:]...)
+		for _, p := range t.parts {
+			if !p.passTimeIfEmpty(now, before) {
+				parts = append(parts, p)
+			}
+		}
 	}
-	now, before := stampAfter(c.process.runTime), stampAfter(max(c.process.runTime-historyRetention, 0))
 	forget := func(room int64) (sizes []int64, all int64) {
 		for _, p := range parts {
 			sizes = append(sizes, p.pruneHistory(now, before, room))

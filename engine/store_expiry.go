@@ -26,11 +26,11 @@ func (p *partition) currentExpiryRule() replica.ExpiryRule {
 func (s *store) alignExpiryRules() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.alignExpiryRulesLocked()
+	s.alignExpiryRulesLocked(s.sorted)
 }
 
-func (s *store) alignExpiryRulesLocked() {
-	for _, t := range s.tables {
+func (s *store) alignExpiryRulesLocked(tables []*table) {
+	for _, t := range tables {
 		rule := replica.ExpireWithLast
 		if s.isReady() && s.newestWinsLocked(t) {
 			rule = replica.ExpireWithNewest

@@ -33,6 +33,10 @@ type partition struct {
 	givenExpiries givenExpiries
 	// creations is that of the table. It is nil for the catalogue.
 	creations *creationTimes
+	// activity is that of the table too, and nil for the catalogue.
+	activity *tableActivity
+	// withEditView is the last replica that Core.collectEditsLocked has given its view, or nil. Guarded by mu.
+	withEditView *replica.Replica
 	// backlogBytes is this partition's share of the send backlog.
 	backlogBytes int
 	hasOutgoing  atomic.Bool
@@ -92,6 +96,7 @@ func (p *partition) unlock() {
 		p.creations.add(stored)
 	}
 	p.countLargeChangeLocked()
+	p.summarizeLocked()
 	p.mu.Unlock()
 }
 

@@ -36,6 +36,7 @@ type table struct {
 	meters   *meterCache
 	checks   *tableChecks
 	busy     *busyDocuments
+	activity *tableActivity
 	// creations has the creation times that this node has stored; see erase_creations.go.
 	creations *creationTimes
 	// batches is used only by a Redis table.
@@ -56,6 +57,7 @@ func newTable(name string, epoch uint64, o kv.TableOptions, self clock.Actor) *t
 	t.meters, t.checks = &meterCache{}, &tableChecks{}
 	t.busy = &busyDocuments{}
 	t.creations = &creationTimes{}
+	t.activity = &tableActivity{}
 	t.log.OnRejudge(t.reindex)
 	for i := range t.parts {
 		t.parts[i] = &partition{
@@ -63,6 +65,7 @@ func newTable(name string, epoch uint64, o kv.TableOptions, self clock.Actor) *t
 			rep:       replica.New(self, replicaOptions(o)),
 			listener:  t.log.Listener(i),
 			creations: t.creations,
+			activity:  t.activity,
 		}
 		t.parts[i].rep.Listen(t.parts[i].listener)
 	}
@@ -150,6 +153,9 @@ func (t *table) distinct(key string, versions []replica.Version) (_ []replica.Ve
 
 // conflicts lists the keys with siblings.
 func (t *table) conflicts() []string {
+	if !t.activity.hasHadConflicts.Load() {
+		return nil
+	}
 	var out []string
 	for _, p := range t.parts {
 		p.view(func(r *replica.Replica) { out = append(out, slices.Sorted(r.Conflicts())...) })

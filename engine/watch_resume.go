@@ -272,6 +272,8 @@ func (rt *retirement) startLogEra() {
 		switch {
 		case !t.isReplicated(): // retirement records do not cover local tables
 			t.log.Turn(eraOf(nil), func(clock.Actor) bool { return false })
+		case t.log.IsIn(rt.era):
+			// It has begun the era at an earlier call.
 		case len(rt.deferred) == 0 && t.hasAllFinalized():
 			t.log.Turn(rt.era, func(a clock.Actor) bool {
 				_, isDead := rt.recorded[a]

@@ -51,11 +51,14 @@ type tableChecks struct {
 	warnings                          pluginWarnings
 }
 
-// alignChecksLocked tells all tables whether their handler records have checks.
-func (s *store) alignChecksLocked() (events []Event) {
-	for _, t := range s.tables {
+// alignChecksLocked tells the tables whether their handler records have checks.
+func (s *store) alignChecksLocked(tables []*table) (events []Event) {
+	for _, t := range tables {
 		handler, hasHandler := s.facts.Handler(t.name, t.epoch, t.options.Handler)
 		shadow, hasShadow := s.facts.Shadow(t.name, t.epoch)
+		if hasHandler || hasShadow {
+			s.noteHandlerLocked(t.name)
+		}
 		t.checks.isActive.Store(hasHandler && handler.ChecksWrites())
 		t.checks.isShadowed.Store(hasShadow && shadow.ChecksWrites() && handler.Merge == kv.MergeThreeWay)
 		events = append(events, t.checks.warnings.noteHandler(t.name, handler, s.facts.Handlers[t.name].Earlier)...)

@@ -135,4 +135,5 @@ func (l listener) Missed() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.eras = nil
+	l.currentEra.Store(0)
 }

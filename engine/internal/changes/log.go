@@ -59,6 +59,8 @@ type Log struct {
 	actors  []*actorState
 	eras    []era
 	numEras int
+	// currentEra is the ID of the last of eras, or 0. It is also read without mu.
+	currentEra atomic.Uint64
 
 	readers map[*Reader]struct{}
 	filters filters

@@ -159,7 +159,7 @@ type era struct {
 func (l *Log) Turn(name uint64, isDead func(clock.Actor) bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if n := len(l.eras); n > 0 && l.eras[n-1].id == name {
+	if l.IsIn(name) {
 		return
 	}
 	l.beginLocked(era{id: name})
@@ -185,11 +185,15 @@ func (l *Log) Withdraw(self clock.Actor) {
 	l.beginLocked(era{id: name.Sum64() | 1, isPrivate: true})
 }
 
+// IsIn reports whether an era is the current one. It takes no lock.
+func (l *Log) IsIn(name uint64) bool { return l.currentEra.Load() == name }
+
 func (l *Log) beginLocked(e era) {
 	l.numEras++
 	l.next++ // an era takes an offset, so that it ages like a change
 	e.number, e.offset = l.numEras, l.next
 	l.eras = append(l.eras, e)
+	l.currentEra.Store(e.id)
 	l.wakeLocked()
 }
 
