@@ -175,6 +175,44 @@ func TestAnIncrementHasOnlyWhatHasChanged(t *testing.T) {
 	require.False(t, hasChanges)
 }
 
+func TestAnIncrementOmitsIdleTablesOfEachKind(t *testing.T) {
+	t.Parallel()
+	ctx, n, b := testContext(t), open(t, onDisk(t, "a", t.TempDir())), newFollowed(t)
+	for i, o := range slices.Repeat([]kv.TableOptions{{}, withHistory(), {Copies: 1}, {Consistency: kv.Strong}}, 3) {
+		must(n.CreateTable(ctx, fmt.Sprint("t", i), o))
+		must(n.Put(ctx, fmt.Sprint("t", i), oneKey("old", "{}")))
+	}
+	client, last := clientOf(t, n), increment.Summary{}
+	next := func() (tables []string, relative increment.Summary) {
+		var out bytes.Buffer
+		require.NoError(t, client.BackupIncrement(ctx, &out, increment.Request{Operation: increment.Changes, Since: last.Position, OmitsIdle: true}))
+		for r, err := range increment.Read(&out) {
+			if must(r, err).Table != nil {
+				tables = append(tables, r.Table.Definition.Name)
+			}
+			relative = *cmp.Or(r.Summary, &relative)
+		}
+		last = relative.Completed(last.Position.Tables)
+		return tables, relative
+	}
+	next()
+	b.save(n)
+
+	must(n.Put(ctx, "t0", oneKey("new", "{}")))
+	must(n.Put(ctx, "t3", oneKey("new", "{}")))
+	require.NoError(t, n.DropTable(ctx, "t4"))
+	tables, relative := next()
+	require.Equal(t, []string{"t0", "t3"}, tables)
+	require.Equal(t, []string{"t4"}, relative.Dropped)
+	require.Len(t, relative.Position.Tables, 1, "the strong tables share one version")
+
+	must(n.Activate(ctx, "t8", "set-union"))
+	b.save(n)
+	var whole bytes.Buffer
+	require.NoError(t, n.Backup(ctx, &whole))
+	require.Equal(t, linesOfBackup(&whole), linesOfBackup(b.archive(n)))
+}
+
 func TestABackupHasTheHistoryTheTrashAndTheFieldStamps(t *testing.T) {
 	t.Parallel()
 	ctx, old, b := testContext(t), open(t, onDisk(t, "a", t.TempDir())), newFollowed(t)
