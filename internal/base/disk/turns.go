@@ -1,6 +1,8 @@
 package disk
 
 import (
+	"bufio"
+	"errors"
 	"path/filepath"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -33,18 +35,41 @@ func (fs turnFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, 
 	if err != nil || !takesTurn {
 		return file, err
 	}
-	return &turnFile{File: file, done: fs.memory.AwaitTurn(fs.usage.jobBytes())}, nil
+	return &turnFile{File: file, buffer: bufio.NewWriterSize(file, fileBufferBytes), done: fs.memory.AwaitTurn(fs.usage.jobBytes())}, nil
 }
+
+// fileBufferBytes is the size of the writes to an sstable. Pebble's own have 4 KiB, and take the kernel three times as
+// long for the same bytes.
+const fileBufferBytes = 128 << 10
 
 // turnFile is a file whose writer has the turn.
 type turnFile struct {
 	vfs.File
 
-	done func()
+	buffer *bufio.Writer
+	done   func()
+}
+
+func (f *turnFile) Write(p []byte) (int, error) { return f.buffer.Write(p) }
+func (f *turnFile) Sync() error                 { return f.afterFlush(f.File.Sync) }
+func (f *turnFile) SyncData() error             { return f.afterFlush(f.File.SyncData) }
+
+func (f *turnFile) SyncTo(length int64) (isFull bool, _ error) {
+	if err := f.buffer.Flush(); err != nil {
+		return false, err
+	}
+	return f.File.SyncTo(length)
+}
+
+func (f *turnFile) afterFlush(do func() error) error {
+	if err := f.buffer.Flush(); err != nil {
+		return err
+	}
+	return do()
 }
 
 // Close ends the turn.
 func (f *turnFile) Close() error {
 	f.done()
-	return f.File.Close()
+	return errors.Join(f.buffer.Flush(), f.File.Close())
 }

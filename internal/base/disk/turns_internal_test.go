@@ -18,6 +18,28 @@ func fullLimit() *memlimit.Limit {
 	return limit
 }
 
+func TestSmallWritesToAnSSTableAreJoinedUntilASync(t *testing.T) {
+	files := vfs.NewMem()
+	file, err := turnFS{FS: files, usage: &usage{}}.Create("1"+tableSuffix, "")
+	require.NoError(t, err)
+	size := func() int {
+		info, err := files.Stat("1" + tableSuffix)
+		require.NoError(t, err)
+		return int(info.Size())
+	}
+	syncTo := func() error {
+		_, err := file.SyncTo(1)
+		return err
+	}
+	for i, flush := range []func() error{file.Sync, file.SyncData, syncTo, file.Close} {
+		_, err := file.Write([]byte{1})
+		require.NoError(t, err)
+		require.Equal(t, i, size())
+		require.NoError(t, flush())
+		require.Equal(t, i+1, size())
+	}
+}
+
 func TestAFlushOfLargeValuesAtAFullNodeWaitsForItsTurn(t *testing.T) {
 	t.Parallel()
 	limit, value := fullLimit(), make([]byte, 3<<20)
