@@ -2,7 +2,6 @@ package disk
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
 	"math"
 
@@ -47,18 +46,6 @@ func separateValues(queue Span, o *pebble.Options) {
 func (s *Store) mayBeInBlob(key []byte) bool {
 	isQueued := bytes.Compare(key, s.queue.From) >= 0 && bytes.Compare(key, s.queue.To) < 0
 	return isQueued || s.blobs.isChecked.Load()
-}
-
-// getSeparated is Get for a value that may be in a blob file. It reads through valueAt, which recovers from panics.
-func (s *Store) getSeparated(key []byte) ([]byte, error) {
-	view := s.View()
-	defer view.Close()
-	found, missing := []byte(nil), ErrNotFound
-	err := view.Walk(key, after(key), false, func(_, value []byte) bool {
-		found, missing = bytes.Clone(value), nil
-		return false
-	})
-	return found, cmp.Or(err, missing)
 }
 
 // valueAt returns an iterator's current value. Pebble panics, with no lock held, if the value's

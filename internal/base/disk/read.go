@@ -2,6 +2,7 @@ package disk
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -36,6 +37,60 @@ func (s *Store) Get(key []byte) ([]byte, error) {
 		return nil, fmt.Errorf("get: %w", err)
 	}
 	return value, nil
+}
+
+// Lookups calls use with a function that is Get on a snapshot. A series of nearby keys costs far less than a Get for each.
+// After one failure, all later lookups fail. Close waits for use to return.
+func (s *Store) Lookups(use func(get func(key []byte) ([]byte, error))) {
+	if !s.reading.TryRLock() {
+		use(func([]byte) ([]byte, error) { return nil, ErrClosed })
+		return
+	}
+	defer s.reading.RUnlock()
+	keys, _ := s.db.NewIter(&pebble.IterOptions{UseL6Filters: true}) // fails only for invalid options
+	defer func() { _ = keys.Close() }()
+	var failure error
+	use(func(key []byte) ([]byte, error) {
+		if failure != nil {
+			return nil, failure
+		}
+		value, isFound, err := seekValue(keys, key)
+		switch {
+		case err != nil:
+			failure = s.explainRead(err, key, after(key))
+			return nil, failure
+		case !isFound:
+			return nil, ErrNotFound
+		}
+		return value, nil
+	})
+}
+
+// getSeparated is Get for a value that may be in a blob file. It reads through valueAt, which recovers from panics.
+func (s *Store) getSeparated(key []byte) (value []byte, err error) {
+	s.Lookups(func(get func([]byte) ([]byte, error)) { value, err = get(key) })
+	return value, err
+}
+
+// seekValue returns a copy of a key's value. It skips the sstables whose Bloom filters lack the key.
+func seekValue(keys *pebble.Iterator, key []byte) (value []byte, isFound bool, err error) {
+	isFound = keys.SeekPrefixGE(key) // the prefix is the whole key, so no other key matches
+	if isFound {
+		value, err = valueAt(keys)
+	}
+	return bytes.Clone(value), isFound, cmp.Or(err, keys.Error())
+}
+
+// explainRead classifies an iterator's error for a key range.
+func (s *Store) explainRead(err error, from, to []byte) error {
+	switch {
+	case err == nil:
+		return nil
+	case isTransient(err):
+		return fmt.Errorf("read: %w", err)
+	default:
+		return &Damage{Dir: s.dir, Lost: []Span{{From: from, To: to}}, Err: err}
+	}
 }
 
 // Scan visits each key in [from, to) in ascending order, on a snapshot. A nil bound is open. The

@@ -53,6 +53,9 @@ type Options struct {
 	// BufferBytes is the size of a memtable, of which two are held in memory. Default 4 MiB. A
 	// larger one means fewer compactions, and more to replay after a crash.
 	BufferBytes int64
+	// FlushesPerCompaction is how many flushes of overlapping keys are merged into the level below at once. More of them
+	// rewrite that level less often, but a read must look at each. Default 2.
+	FlushesPerCompaction int
 	// Queue is a key range that is written in order, rarely read, and deleted in the same order,
 	// like a log. Compactions do not rewrite its values. It needs both bounds, and raises the store
 	// to format 2. Default none.
@@ -240,6 +243,8 @@ func (s *Store) options(given Options) *pebble.Options {
 		FormatMajorVersion: pebble.FormatWALSyncChunks,
 		CacheSize:          given.memoryBytes(),
 		MemTableSize:       uint64(buffer),
+		// Pebble compacts level 0 at half as many sublevels as this says. Zero is its default.
+		L0CompactionThreshold: 2 * given.FlushesPerCompaction,
 		// Never make commits wait for level 0 to be compacted: with a corrupt sstable, they would wait forever.
 		L0StopWritesThreshold: math.MaxInt32,
 		Logger:                logger{report: report, fail: s.files.stop},

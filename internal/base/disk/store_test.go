@@ -41,6 +41,27 @@ func content(tb testing.TB, s *disk.Store, from, to []byte) []string {
 	return all
 }
 
+func TestLookupsReadASnapshotInAnyOrder(t *testing.T) {
+	s := open(t, t.TempDir())
+	set(t, s, "a", "1")
+	set(t, s, "bb", "2")
+	s.Lookups(func(get func([]byte) ([]byte, error)) {
+		set(t, s, "b", "later")
+		last, err := get([]byte("bb"))
+		require.NoError(t, err)
+		_, err = get([]byte("b"))
+		require.ErrorIs(t, err, disk.ErrNotFound)
+		first, err := get([]byte("a"))
+		require.NoError(t, err)
+		require.Equal(t, "1 2", fmt.Sprintf("%s %s", first, last))
+	})
+
+	require.NoError(t, s.Close())
+	var err error
+	s.Lookups(func(get func([]byte) ([]byte, error)) { _, err = get([]byte("a")) })
+	require.ErrorIs(t, err, disk.ErrClosed)
+}
+
 func TestLaterChangesOfABatchWin(t *testing.T) {
 	s := open(t, t.TempDir())
 	for _, key := range []string{"a", "b", "c", "d"} {

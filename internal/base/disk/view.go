@@ -3,7 +3,6 @@ package disk
 import (
 	"bytes"
 	"cmp"
-	"fmt"
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -38,7 +37,7 @@ func (s *Store) View() *View {
 }
 
 // Get returns a copy of a key's value, or ErrNotFound. It is quickest for keys in ascending order.
-func (v *View) Get(key []byte) (value []byte, err error) {
+func (v *View) Get(key []byte) ([]byte, error) {
 	if !v.store.reading.TryRLock() {
 		return nil, ErrClosed
 	}
@@ -47,14 +46,10 @@ func (v *View) Get(key []byte) (value []byte, err error) {
 	if err != nil {
 		return nil, err
 	}
-	isFound := keys.SeekPrefixGE(key) // the prefix is the whole key, so no other key matches
-	if isFound {
-		value, err = valueAt(keys)
-		value = bytes.Clone(value)
-	}
-	if err = cmp.Or(err, keys.Error()); err != nil {
+	value, isFound, err := seekValue(keys, key)
+	if err != nil {
 		_ = keys.Close()
-		return nil, v.explain(err, key, after(key))
+		return nil, v.store.explainRead(err, key, after(key))
 	}
 	if v.giveBack(keys, len(value)); !isFound {
 		return nil, ErrNotFound
@@ -87,19 +82,7 @@ func (v *View) Walk(from, to []byte, backwards bool, visit func(key, value []byt
 			break
 		}
 	}
-	return v.explain(cmp.Or(err, keys.Error()), from, to)
-}
-
-// explain classifies an iterator's error for a key range.
-func (v *View) explain(err error, from, to []byte) error {
-	switch {
-	case err == nil:
-		return nil
-	case isTransient(err):
-		return fmt.Errorf("walk: %w", err)
-	default:
-		return &Damage{Dir: v.store.dir, Lost: []Span{{From: from, To: to}}, Err: err}
-	}
+	return v.store.explainRead(cmp.Or(err, keys.Error()), from, to)
 }
 
 // Close releases the view. Later reads return ErrClosed.
