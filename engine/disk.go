@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -49,7 +50,8 @@ import (
 // A Disk may also have a method Space() (isLow, isExhausted bool), which must not block. New values
 // are then refused while space is low, and all writes while it is exhausted. With a method
 // Room() (bytes int64, isKnown bool), a restore checks beforehand that its tables fit. With a method
-// MaxScans() int, Reopen calls Scan from up to that many goroutines at once.
+// MaxScans() int, Reopen calls Scan from up to that many goroutines at once. With a method Lookups, as in
+// history.Disk, histories read single rows without a scan.
 type Disk interface {
 	// Write applies a batch atomically, and returns when it is synced. It must not retain the changes.
 	Write(changes []DiskChange) error
@@ -436,6 +438,16 @@ func (d historyDisk) Write(changes []history.Change) error {
 	return d.Disk.Write(appendHistoryChanges(nil, changes))
 }
 
+func (d historyDisk) Lookups(use func(history.Lookup)) {
+	if finder, ok := d.Disk.(interface {
+		Lookups(use func(history.Lookup))
+	}); ok {
+		finder.Lookups(use)
+		return
+	}
+	use(func([]byte) ([]byte, error) { return nil, errors.ErrUnsupported })
+}
+
 func appendHistoryChanges(out []DiskChange, changes []history.Change) []DiskChange {
 	out = slices.Grow(slices.Clip(out), len(changes))
 	for _, c := range changes {
@@ -446,7 +458,7 @@ func appendHistoryChanges(out []DiskChange, changes []history.Change) []DiskChan
 
 // openHistory must follow the decision whether the store has a disk.
 func (sh *sharedState) openHistory() *history.Store {
-	h := history.NewStore(func(err error) { sh.report(Event{Kind: EventError, Err: err}) })
+	h := history.NewStore(sh.cfg.Memory, func(err error) { sh.report(Event{Kind: EventError, Err: err}) })
 	if sh.store.hasDisk() {
 		h.SetDisk(historyDisk{sh.cfg.Disk})
 	}

@@ -190,6 +190,7 @@ func (sh *sharedState) trackMemory() (untrack func()) {
 		{memlimit.Storage, func() int64 { return a.unsaved.Load() + a.saving.Load() }},
 		{memlimit.Network, a.queued.Load},
 		{memlimit.Caches, sh.store.watchBytes},
+		{memlimit.Caches, sh.history.CachedBytes},
 		{memlimit.Network, sh.resultBytes},
 	}
 	var all []func()

@@ -79,7 +79,7 @@ func (x *Export) Run(ctx context.Context) error {
 			return err
 		}
 		for _, key := range slices.Sorted(maps.Keys(ids)) {
-			if err := x.writeKey(key, func(k *keyHistory) []placedEntry { return k.entriesOf(ids[key]) }); err != nil {
+			if err := x.writeKey(key, func(k *keyHistory) []*placedEntry { return k.entriesOf(ids[key]) }); err != nil {
 				return err
 			}
 		}
@@ -104,31 +104,26 @@ func (x *Export) readLog(after uint64) (ids map[string][]ID, last uint64, _ erro
 	return ids, last, b.err
 }
 
-type placedEntry struct {
-	at    Position
-	entry entry
-}
-
-func (k *keyHistory) allEntries() (all []placedEntry) {
+func (k *keyHistory) allEntries() (all []*placedEntry) {
 	k.b.scan(k.row(entryTag, nil), prefixEnd(k.row(entryTag, nil)), func(row, value []byte) bool {
-		all = append(all, placedEntry{positionAtEnd(row), decode[entry](k.b, value)})
+		all = append(all, place(positionAtEnd(row), decode[entry](k.b, value)))
 		return true
 	})
-	slices.SortFunc(all, func(a, b placedEntry) int { return cmp.Compare(a.entry.Number, b.entry.Number) })
+	slices.SortFunc(all, func(a, b *placedEntry) int { return cmp.Compare(a.number, b.number) })
 	return all
 }
 
-func (k *keyHistory) entriesOf(ids []ID) (all []placedEntry) {
+func (k *keyHistory) entriesOf(ids []ID) (all []*placedEntry) {
 	for _, id := range ids {
 		at := k.positionOf(id)
 		if e, found := get[entry](k.b, k.row(entryTag, at.encode())); found {
-			all = append(all, placedEntry{at, e})
+			all = append(all, place(at, e))
 		}
 	}
 	return all
 }
 
-func (x *Export) writeKey(key string, choose func(*keyHistory) []placedEntry) error {
+func (x *Export) writeKey(key string, choose func(*keyHistory) []*placedEntry) error {
 	// The entries that are kept count as newer than this erasure, so it must be read before they are checked.
 	erased := x.LatestErasure(key)
 	b := x.Store.newBatch()
@@ -143,13 +138,13 @@ func (x *Export) writeKey(key string, choose func(*keyHistory) []placedEntry) er
 			k.b.fail(x.Write(h))
 		}
 	}
-	entries := slices.DeleteFunc(choose(k), func(e placedEntry) bool {
-		return !x.includes(key, &e.entry) || !k.keeps(&Head{Position: e.at, Details: e.entry.Details})
+	entries := slices.DeleteFunc(choose(k), func(e *placedEntry) bool {
+		return !x.includes(key, e) || !k.keeps(&e.Head)
 	})
 	for len(entries) > 0 {
 		part, found := k.firstPart(entries)
 		if found { // otherwise a sweep has just removed them
-			write(part, entries[0].entry.Creation)
+			write(part, entries[0].Creation)
 		}
 		entries = entries[len(part.Edits):]
 	}
@@ -162,27 +157,27 @@ func (x *Export) writeKey(key string, choose func(*keyHistory) []placedEntry) er
 	return k.b.err
 }
 
-func (x *Export) includes(key string, e *entry) bool {
-	if e.Number <= x.Until {
+func (x *Export) includes(key string, e *placedEntry) bool {
+	if e.number <= x.Until {
 		return true
 	}
-	return e.Number <= x.end && !e.IsFromBackup() && x.IsSaved(key, e.Actor, e.Counter)
+	return e.number <= x.end && !e.IsFromBackup() && x.IsSaved(key, e.Actor, e.Counter)
 }
 
 // firstPart returns a part with the first entries, and reports whether their snapshot still exists.
-func (k *keyHistory) firstPart(entries []placedEntry) (part savedPart, found bool) {
-	snapshot, size := entries[0].entry.snapshot(), 0
+func (k *keyHistory) firstPart(entries []*placedEntry) (part savedPart, found bool) {
+	snapshot, size := entries[0].snapshot, 0
 	for _, e := range entries[:min(len(entries), maxSavedEdits)] {
-		if e.entry.snapshot() != snapshot || size >= maxSavedBytes {
+		if e.snapshot != snapshot || size >= maxSavedBytes {
 			break
 		}
-		saved := savedEdit{Position: e.at, Details: e.entry.Details, Values: e.entry.Values, SentValues: e.entry.SentValues}
+		saved := savedEdit{Head: e.Head, Values: e.values, SentValues: e.sentValues}
 		saved.Actor, saved.Counter = [16]byte{}, 0
 		saved.Delivery = ""
 		part.Edits = append(part.Edits, saved)
 		size += saved.Values.size() + saved.SentValues.size()
 	}
-	part.Snapshot, found = get[[]byte](k.b, k.table.ID.snapshotRow(k.key, snapshot))
+	part.Snapshot, found = get[[]byte](k.b, k.prefix.snapshotRow(snapshot))
 	return part, found
 }
 

@@ -3,9 +3,7 @@ package history
 import (
 	"bytes"
 	"cmp"
-	"maps"
 	"slices"
-	"strings"
 
 	"github.com/kvnode/kvnode/internal/base/record"
 )
@@ -19,10 +17,37 @@ type batch struct {
 	totals  map[TableID]*totals
 	err     error
 
+	// lookup is set during withLookups.
+	lookup Lookup
 	// cache is nil in a batch that will not be written.
 	cache *rowCache
 	// read collects the rows that get finds, unless it is nil.
 	read map[string][]byte
+	// entriesOf has the rows of the entries that the batch has put, by their key.
+	entriesOf map[keyPrefix][]string
+	// lastSnapshot is the one that was last read for an entry.
+	lastSnapshot readSnapshot
+
+	// attempts is nil without a disk. It gets changedAttempts when the batch has been written.
+	attempts        *attemptCache
+	changedAttempts []changedAttempt
+}
+
+type readSnapshot struct {
+	key    keyPrefix
+	number uint64
+	value  []byte
+}
+
+// prepareFor makes room for the rows of some edits, and has the batch collect what it reads.
+func (b *batch) prepareFor(all []Edits) {
+	const rowsPerEdit = 5
+	numEdits := 0
+	for _, some := range all {
+		numEdits += len(some.Edits)
+	}
+	b.changed, b.read = make(map[string][]byte, rowsPerEdit*numEdits+len(all)), map[string][]byte{}
+	b.entriesOf, b.changedAttempts = make(map[keyPrefix][]string, numEdits), make([]changedAttempt, 0, numEdits)
 }
 
 func (b *batch) fail(err error) { b.err = cmp.Or(b.err, err) }
@@ -34,21 +59,12 @@ func (b *batch) scan(from, until []byte, yield func(row, value []byte) bool) {
 	}
 }
 
-// each yields the rows with a prefix in any order, with the batch's changes. It reads at most limit from the disk.
-func (b *batch) each(prefix []byte, limit int, yield func(row, value []byte)) {
-	b.scan(prefix, prefixEnd(prefix), func(row, value []byte) bool {
-		if _, isChanged := b.changed[string(row)]; !isChanged {
-			yield(row, value)
-		}
-		limit--
-		return limit > 0
+// first calls yield with the value of the first row on disk that has a prefix, if there is one.
+func (b *batch) first(prefix []byte, yield func(value []byte)) {
+	b.scan(prefix, prefixEnd(prefix), func(_, value []byte) bool {
+		yield(value)
+		return false
 	})
-	text := string(prefix)
-	for row, value := range b.changed {
-		if value != nil && strings.HasPrefix(row, text) {
-			yield([]byte(row), value)
-		}
-	}
 }
 
 func decode[T any](b *batch, value []byte) T {
@@ -64,20 +80,47 @@ func get[T any](b *batch, row []byte) (v T, found bool) {
 	case isChanged:
 		return v, false
 	}
-	if value := b.cache.get(row); value != nil && b.err == nil {
-		if b.read != nil {
-			b.read[string(row)] = value
-		}
-		return decode[T](b, value), true
+	value := b.lookUp(row)
+	if value == nil {
+		return v, false
 	}
-	b.scan(row, successor(row), func(_, value []byte) bool {
-		v, found = decode[T](b, value), true
-		if b.read != nil {
-			b.read[string(row)] = slices.Clone(value)
-		}
-		return false
+	if b.read != nil {
+		b.read[string(row)] = value
+	}
+	return decode[T](b, value), true
+}
+
+// withLookups makes the lookups of do cheaper. They miss what is written meanwhile, so do must not wait for anything.
+func (b *batch) withLookups(do func()) {
+	if b.disk == nil || b.lookup != nil {
+		do()
+		return
+	}
+	b.disk.Lookups(func(lookup Lookup) {
+		b.lookup = lookup
+		do()
+		b.lookup = nil
 	})
-	return v, found
+}
+
+// lookUp reads a row without the batch's changes, or returns nil. The caller must not modify the value.
+func (b *batch) lookUp(row []byte) []byte {
+	if b.disk == nil || b.err != nil {
+		return nil
+	}
+	if value := b.cache.get(row); value != nil {
+		return value
+	}
+	var value []byte
+	var err error
+	b.withLookups(func() { value, err = b.lookup(row) })
+	if err != nil { // a scan may still succeed, as when only a Bloom filter is damaged
+		b.scan(row, successor(row), func(_, stored []byte) bool {
+			value = slices.Clone(stored)
+			return false
+		})
+	}
+	return value
 }
 
 // put returns the size of the row.
@@ -97,8 +140,10 @@ func (b *batch) changes() (out []Change) {
 	for id, t := range b.totals {
 		b.put(id.row(totalsTag, ""), t)
 	}
-	for _, row := range slices.Sorted(maps.Keys(b.changed)) {
-		out = append(out, Change{Key: []byte(row), Value: b.changed[row]})
+	out = make([]Change, 0, len(b.changed))
+	for row, value := range b.changed {
+		out = append(out, Change{Key: []byte(row), Value: value})
 	}
+	slices.SortFunc(out, func(a, b Change) int { return bytes.Compare(a.Key, b.Key) })
 	return out
 }

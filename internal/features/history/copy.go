@@ -133,14 +133,16 @@ func (s *Service) copyItems(ctx context.Context, m source.Member, t *Table, log 
 }
 
 // lacking returns the items whose entries this node would store or complete.
-func (s *Service) lacking(t *Table, items []logItem, rebased []ID) []logItem {
+func (s *Service) lacking(t *Table, items []logItem, rebased []ID) (wanted []logItem) {
 	b := s.store.newBatch()
-	return slices.DeleteFunc(slices.Clone(items), func(it logItem) bool {
-		known, isKnown := get[attempt](b, t.ID.rowOfKey(idTag, string(it.Key), it.ID[:]))
-		isNews := !isKnown || attempt{Accepted: it.Accepted, LacksBase: it.LacksBase}.isBetter(known)
-		addsSent := slices.Contains(rebased, it.ID) && b.open(t, string(it.Key)).lacksSent(it.ID, it.Accepted)
+	isUnwanted := func(it logItem) bool {
+		known, isKnown := b.attemptOf(t.ID, it)
+		isNews := !isKnown || attempt{Accepted: it.Accepted, LacksBase: it.LacksBase}.isBetter(known.attempt)
+		addsSent := !known.isRebased && slices.Contains(rebased, it.ID) && b.open(t, string(it.Key)).lacksSent(it.ID, it.Accepted)
 		return it.ID == ID{} || !isNews && !addsSent
-	})
+	}
+	b.withLookups(func() { wanted = slices.DeleteFunc(slices.Clone(items), isUnwanted) })
+	return wanted
 }
 
 // noteCopied applies the expiries in a part of a member's log, and moves on to the next.

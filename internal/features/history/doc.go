@@ -8,7 +8,8 @@
 // write. An entry has its base as a patch against a snapshot, which is an earlier whole value of
 // the key, and its value as a patch against its base. No entry refers to another, so any can be removed (format.go).
 // That of a rebased write also has the edit as its author has sent it (sent.go).
-// Nothing stays in memory, except small caches for the next edit (row_cache.go) and for a continuous backup (recent.go).
+// Nothing stays in memory, except caches for the next edit (row_cache.go), for copying (attempt_cache.go) and for a
+// continuous backup (recent.go).
 //
 // # Copying
 //

@@ -69,6 +69,11 @@ func (p Position) compare(o Position) int {
 	return cmp.Or(cmp.Compare(o.Time, p.Time), cmp.Compare(o.Accepted, p.Accepted), bytes.Compare(p.ID[:], o.ID[:]))
 }
 
+// compareAcceptance sorts the one first that was accepted first.
+func (p Position) compareAcceptance(o Position) int {
+	return cmp.Or(cmp.Compare(p.Accepted, o.Accepted), o.compare(p))
+}
+
 // Details describes an edit.
 type Details struct {
 	Kind Kind `cbor:"1,keyasint,omitempty"`

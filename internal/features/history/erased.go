@@ -47,12 +47,12 @@ func (s *sweep) removeErased(ctx context.Context, marks []erasure.Named) error {
 // findKey finds a key through its expiry, or through the log item of one of its entries.
 func (b *batch) findKey(id TableID, name erasure.Name) (key string, found bool) {
 	hash := string(binary.BigEndian.AppendUint64(nil, name.Strong))
-	b.each(id.row(expiredTag, hash), 1, func(_, value []byte) { key, found = string(decode[[]byte](b, value)), true })
+	b.first(id.row(expiredTag, hash), func(value []byte) { key, found = string(decode[[]byte](b, value)), true })
 	if found {
 		return key, true
 	}
 	var number uint64
-	b.each(id.row(entryTag, hash), 1, func(_, value []byte) { number = decode[entryHead](b, value).Number })
+	b.first(id.row(entryTag, hash), func(value []byte) { number = decode[entryHead](b, value).Number })
 	it, found := get[logItem](b, id.logRow(number))
 	return string(it.Key), found
 }

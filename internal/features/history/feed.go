@@ -203,6 +203,10 @@ func (r *feedRead) readLog(limit int) {
 		numbers = append(numbers, numberOfLogRow(row))
 		return len(items) <= limit
 	})
+	r.b.withLookups(func() { r.addItems(items, numbers, limit) })
+}
+
+func (r *feedRead) addItems(items []logItem, numbers []uint64, limit int) {
 	for i, it := range items {
 		if i == limit || r.bytes >= maxPageBytes {
 			r.hasMore = true
@@ -238,7 +242,7 @@ func (r *feedRead) open(key string) feedKey {
 		k.history = r.b.open(r.table, key)
 		k.bulkUndos = k.history.bulkUndos()
 		r.keys[key] = k
-		if k.history.HasBulkUndos {
+		if k.history.HasBulkUndos && k.history.BulkUndos == nil {
 			r.bytes += k.history.Bytes // finding them has read the key's whole history
 		}
 	}

@@ -40,6 +40,8 @@ const (
 	positionBytes = 8 + 8 + len(ID{})
 	// summaryBytes is about the size of a key's rows apart from its entries and snapshots, without the key itself.
 	summaryBytes = 200
+	// maxListedUndos bounds summary.BulkUndos, which is written with each edit.
+	maxListedUndos = 32
 )
 
 // TableID identifies one history of a table. A table gets another when it is created again, or its history is turned off.
@@ -54,23 +56,34 @@ func NewTableID(name string, epoch uint64, cleared string) TableID {
 func (id TableID) prefix() []byte { return append([]byte{historyTag}, id[:]...) }
 
 func (id TableID) row(tag byte, rest string) []byte {
-	return append(append(id.prefix(), tag), rest...)
+	row := append(make([]byte, 0, 2+len(id)+len(rest)), historyTag)
+	return append(append(append(row, id[:]...), tag), rest...)
 }
 
-func (id TableID) rowOfKey(tag byte, key string, rest []byte) []byte {
+// keyPrefix is what the rows of one key begin with, apart from their tags.
+type keyPrefix struct {
+	table TableID
+	hash  [keyHashBytes]byte
+}
+
+func (id TableID) prefixOfKey(key string) keyPrefix {
 	hash := sha256.Sum256([]byte(key))
-	return slices.Concat(id.prefix(), []byte{tag}, hash[:keyHashBytes], rest)
+	return keyPrefix{id, [keyHashBytes]byte(hash[:])}
+}
+
+func (p keyPrefix) row(tag byte, rest []byte) []byte {
+	return slices.Concat([]byte{historyTag}, p.table[:], []byte{tag}, p.hash[:], rest)
+}
+
+func (p keyPrefix) snapshotRow(number uint64) []byte {
+	return p.row(snapshotTag, binary.BigEndian.AppendUint64(nil, number))
 }
 
 func (id TableID) logRow(number uint64) []byte {
-	return binary.BigEndian.AppendUint64(id.row(logTag, ""), number)
+	return id.row(logTag, string(binary.BigEndian.AppendUint64(nil, number)))
 }
 
 func numberOfLogRow(row []byte) uint64 { return binary.BigEndian.Uint64(row[len(row)-8:]) }
-
-func (id TableID) snapshotRow(key string, number uint64) []byte {
-	return binary.BigEndian.AppendUint64(id.rowOfKey(snapshotTag, key, nil), number)
-}
 
 // prefixEnd returns the first row after all that begin with a prefix, which begins with historyTag.
 func prefixEnd(prefix []byte) []byte {
@@ -149,6 +162,9 @@ type summary struct {
 	HasGap bool `cbor:"17,keyasint,omitempty"`
 	// NumVoid counts those of the edits that are void.
 	NumVoid int64 `cbor:"18,keyasint,omitempty"`
+	// BulkUndos has the IDs of all bulk undos, or is nil if there are more than maxListedUndos. Version 0.4.0 drops it when it
+	// changes the summary. It is replaced, never modified.
+	BulkUndos *[]ID `cbor:"19,keyasint,omitempty"`
 }
 
 // currentSnapshot describes the snapshot that a key's next entry may use.
@@ -174,7 +190,9 @@ func (s *summary) count(h *Head) {
 	s.Oldest = min(s.Oldest, h.Accepted)
 	s.Creation = min(s.Creation, h.Creation)
 	s.HasUndos = s.HasUndos || h.IsUndo
-	s.HasBulkUndos = s.HasBulkUndos || h.IsBulk
+	if h.IsBulk {
+		s.listBulkUndo(h.ID)
+	}
 	if h.Kind == Created {
 		s.Created = max(s.Created, h.Accepted)
 	}
@@ -188,6 +206,17 @@ func (s *summary) count(h *Head) {
 	isNewest := s.Trash == nil || h.hasNewerRead(s.TrashRead, *s.Trash)
 	if hasLastValue && isNewest {
 		s.Trash, s.TrashRead = new(h.Position), h.Read
+	}
+}
+
+func (s *summary) listBulkUndo(id ID) {
+	switch {
+	case !s.HasBulkUndos:
+		s.HasBulkUndos, s.BulkUndos = true, &[]ID{id}
+	case s.BulkUndos != nil && len(*s.BulkUndos) < maxListedUndos:
+		s.BulkUndos = new(append(slices.Clip(*s.BulkUndos), id))
+	default:
+		s.BulkUndos = nil
 	}
 }
 

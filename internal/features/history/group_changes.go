@@ -5,6 +5,7 @@ package history
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -30,31 +31,59 @@ func (s *Service) addChanges(ctx context.Context, t *Table, key string, edits []
 		return err
 	}
 	k := s.store.newBatch().open(t, key)
-	r := emptyReplay(ctx, k)
-	defer func() { caller.KeyLimiterOf(ctx).ChargeRead(int(k.Edits), r.bytesRead) }()
+	r := &groupReader{k: k, bulkUndos: k.bulkUndos()}
+	defer func() { caller.KeyLimiterOf(ctx).ChargeRead(r.rowsRead, r.bytesRead) }()
 	for _, e := range edits {
-		ids := k.matching(e.ID)
-		if e.Group == nil || len(ids) == 0 {
+		if e.Group == nil {
 			continue
 		}
-		changes, err := r.changesOfGroup(r.groupOf(ids[0]))
+		changes, err := r.changesOf(ctx, e.ID)
 		if err != nil {
 			return err
 		}
-		e.Group.Changes = changes.describe()
+		e.Group.Changes = changes
 	}
 	return k.b.err
 }
 
-// changesOfGroup compares the edits that continue each other in one go.
-func (r *replay) changesOfGroup(group []*Head) (*groupChanges, error) {
+// groupReader reads the groups of one key, and none of its other edits but those in between.
+type groupReader struct {
+	k                   *keyHistory
+	bulkUndos           spans
+	rowsRead, bytesRead int
+}
+
+// entriesOf returns the group whose newest edit has an ID, in the order of acceptance.
+func (r *groupReader) entriesOf(id ID) []*placedEntry {
+	newest, isKept := r.k.head(id)
+	if !isKept {
+		return nil
+	}
+	counted := func(yield func(*placedEntry) bool) {
+		for e := range r.k.entriesFrom(newest.Position) {
+			r.rowsRead++
+			if !yield(e) {
+				return
+			}
+		}
+	}
+	return firstGroup(r.k, r.bulkUndos, counted, func(e *placedEntry) *Head { return &e.Head })
+}
+
+// changesOf compares the edits that continue each other in one go. It returns nil if this node lacks the group.
+func (r *groupReader) changesOf(ctx context.Context, id string) ([]kv.PlaceChange, error) {
+	ids := r.k.matching(id)
+	if len(ids) == 0 {
+		return nil, nil
+	}
 	all := &groupChanges{byPlace: map[string][]int{}}
 	var run *Edit
-	for _, h := range group {
-		stored, err := r.read(h)
-		if err != nil {
-			return nil, err
+	for _, placed := range r.entriesOf(ids[0]) {
+		stored, found := r.k.expand(placed)
+		if err := ctx.Err(); err != nil || !found {
+			return nil, cmp.Or(err, r.k.b.err, errBusy)
 		}
+		r.bytesRead += stored.size()
 		switch e := stored.asSent(); {
 		case e.LacksBase:
 		case run != nil && bytes.Equal(run.Value, e.Base):
@@ -65,7 +94,7 @@ func (r *replay) changesOfGroup(group []*Head) (*groupChanges, error) {
 		}
 	}
 	all.add(run)
-	return all, nil
+	return all.describe(), nil
 }
 
 // groupChanges has the first value before and the last one after of each place.

@@ -2,6 +2,7 @@ package history
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"flag"
@@ -31,6 +32,9 @@ type sortedDisk struct {
 	numScans int
 	numRead  int
 	scanErr  error
+
+	numLookups int
+	lookupErr  error
 }
 
 func (d *sortedDisk) find(key []byte) int {
@@ -61,6 +65,21 @@ func (d *sortedDisk) Scan(from, until []byte, yield func(key, value []byte) bool
 		}
 	}
 	return d.scanErr
+}
+
+func (d *sortedDisk) Lookups(use func(Lookup)) { use(d.lookUp) }
+
+func (d *sortedDisk) lookUp(key []byte) ([]byte, error) {
+	d.numLookups++
+	if err := cmp.Or(d.scanErr, d.lookupErr); err != nil {
+		return nil, err
+	}
+	at := d.find(key)
+	if at == len(d.rows) || !bytes.Equal(d.rows[at].Key, key) {
+		return nil, nil
+	}
+	d.numRead++
+	return slices.Clone(d.rows[at].Value), nil
 }
 
 func (d *sortedDisk) contents() (all []byte) {
@@ -130,7 +149,7 @@ func (w *world) addNode() *testNode {
 // restart keeps only the node's disk.
 func (n *testNode) restart() {
 	w := n.w
-	n.store = NewStore(func(err error) { n.errs = append(n.errs, err) })
+	n.store = NewStore(nil, func(err error) { n.errs = append(n.errs, err) })
 	n.store.SetDisk(n)
 	n.service = NewService(Config{
 		Name: n.name, Engine: n, Owner: func(_, key string) (string, int64) { return key[:strings.Index(key, "/")+1], w.quota },
@@ -153,6 +172,8 @@ func (n *testNode) Undo(context.Context, *Table, *Undo) (int, error) {
 	n.numUndos++
 	return 1, n.undoErr
 }
+
+func (n *testNode) AwaitEdits(context.Context, *Table, string) error { return nil }
 
 func (n *testNode) Erasures(_ *Table, since uint64) []erasure.Named { return n.w.marks[since:] }
 

@@ -3,6 +3,7 @@ package history
 import (
 	"cmp"
 	"encoding/hex"
+	"iter"
 	"slices"
 	"strings"
 	"time"
@@ -27,21 +28,75 @@ type keyHistory struct {
 	b      *batch
 	table  *Table
 	key    string
+	prefix keyPrefix
 	stored summary
+}
+
+// placedEntry is an entry that has been read, with its position.
+type placedEntry struct {
+	Head
+
+	number, snapshot uint64
+	values           packedValues
+	sentValues       *packedValues
+}
+
+func place(p Position, e entry) *placedEntry {
+	return &placedEntry{Position: p, Details: e.Details, number: e.Number, snapshot: e.snapshot(), values: e.Values, sentValues: e.SentValues}
 }
 
 func (b *batch) open(t *Table, key string) *keyHistory {
 	s, _ := get[summary](b, t.ID.row(summaryTag, key))
-	return &keyHistory{summary: s, b: b, table: t, key: key, stored: s}
+	return &keyHistory{summary: s, b: b, table: t, key: key, prefix: t.ID.prefixOfKey(key), stored: s}
 }
 
-func (k *keyHistory) row(tag byte, rest []byte) []byte {
-	return k.table.ID.rowOfKey(tag, k.key, rest)
+func (k *keyHistory) row(tag byte, rest []byte) []byte { return k.prefix.row(tag, rest) }
+
+// eachEntry yields the entries in any order, with the batch's changes. It reads at most limit from the disk.
+func (k *keyHistory) eachEntry(limit int, yield func(row, value []byte)) {
+	all := k.row(entryTag, nil)
+	k.b.scan(all, prefixEnd(all), func(row, value []byte) bool {
+		if _, isChanged := k.b.changed[string(row)]; !isChanged {
+			yield(row, value)
+		}
+		limit--
+		return limit > 0
+	})
+	for _, row := range k.b.entriesOf[k.prefix] {
+		if value := k.b.changed[row]; value != nil {
+			yield([]byte(row), value)
+		}
+	}
+}
+
+// putEntry adds or replaces an entry, and returns the size of its row.
+func (k *keyHistory) putEntry(h *Head, stored *entry) int64 {
+	row := k.row(entryTag, h.encode())
+	_, isChanged := k.b.changed[string(row)]
+	if put := k.b.entriesOf[k.prefix]; !isChanged || !slices.Contains(put, string(row)) {
+		k.b.entriesOf[k.prefix] = append(put, string(row))
+	}
+	logged := loggedAttempt{attempt: h.attempt(), isRebased: stored.Sent != nil}
+	k.b.changedAttempts = append(k.b.changedAttempts, changedAttempt{name: entryName{k.prefix, h.ID}, now: logged})
+	return k.b.put(row, stored)
+}
+
+// removeEntry removes an entry, and the rows that point to it.
+func (k *keyHistory) removeEntry(it *item) {
+	k.b.remove(k.row(entryTag, it.encode()))
+	k.b.remove(k.row(idTag, it.ID[:]))
+	k.b.remove(k.table.ID.logRow(it.number))
+	k.b.changedAttempts = append(k.b.changedAttempts, changedAttempt{name: entryName{k.prefix, it.ID}, isRemoved: true})
 }
 
 func (k *keyHistory) keeps(h *Head) bool { return k.table.keeps(k.key, h, k.Expired) }
 
-func (k *keyHistory) attempt(id ID) (attempt, bool) { return get[attempt](k.b, k.row(idTag, id[:])) }
+func (k *keyHistory) attempt(id ID) (attempt, bool) {
+	if k.Edits == 0 {
+		return attempt{}, false
+	}
+	return get[attempt](k.b, k.row(idTag, id[:]))
+}
 
 func (k *keyHistory) has(id ID) bool {
 	_, found := k.attempt(id)
@@ -76,19 +131,68 @@ func (k *keyHistory) head(id ID) (Head, bool) {
 
 // edit is head with the values.
 func (k *keyHistory) edit(id ID) (Edit, bool) {
-	h, isKept := k.head(id)
-	if !isKept {
+	return k.editAt(k.positionOf(id))
+}
+
+func (k *keyHistory) editAt(p Position) (Edit, bool) {
+	stored, found := get[entry](k.b, k.row(entryTag, p.encode()))
+	if !found {
 		return Edit{}, false
 	}
-	stored, _ := get[entry](k.b, k.row(entryTag, h.encode()))
-	source, found := get[[]byte](k.b, k.table.ID.snapshotRow(k.key, stored.snapshot()))
+	return k.expand(place(p, stored))
+}
+
+// expand returns the edit of an entry that is not obsolete.
+func (k *keyHistory) expand(stored *placedEntry) (Edit, bool) {
+	e := Edit{Head: stored.Head, Key: k.key}
+	if !k.keeps(&e.Head) {
+		return Edit{}, false
+	}
+	source, found := k.snapshot(stored.snapshot)
 	if !found {
 		return Edit{}, false // it has just been removed
 	}
-	e := Edit{Head: h, Key: k.key}
-	k.b.fail(e.unpack(source, stored.Values))
-	k.b.fail(e.unpackSent(stored.SentValues))
+	k.b.fail(e.unpack(source, stored.values))
+	k.b.fail(e.unpackSent(stored.sentValues))
 	return e, k.b.err == nil
+}
+
+// snapshot reads a snapshot only once for a series of entries. The caller must not modify it.
+func (k *keyHistory) snapshot(number uint64) (value []byte, found bool) {
+	last := &k.b.lastSnapshot
+	if last.key == k.prefix && last.number == number {
+		return last.value, true
+	}
+	value, found = get[[]byte](k.b, k.prefix.snapshotRow(number))
+	if found {
+		*last = readSnapshot{k.prefix, number, value}
+	}
+	return value, found
+}
+
+// entriesFrom yields the entries on disk from a position on, newest first, unless they are obsolete. It reads ahead about
+// as many as it has yielded, and the loop may use the disk.
+func (k *keyHistory) entriesFrom(p Position) iter.Seq[*placedEntry] {
+	const firstRead, largestRead = 16, 1024
+	return func(yield func(*placedEntry) bool) {
+		from := k.row(entryTag, p.encode())
+		for limit := firstRead; ; limit = min(2*limit, largestRead) {
+			some := make([]*placedEntry, 0, limit)
+			k.b.scan(from, prefixEnd(k.row(entryTag, nil)), func(row, value []byte) bool {
+				some = append(some, place(positionAtEnd(row), decode[entry](k.b, value)))
+				return len(some) < limit
+			})
+			for _, e := range some {
+				if k.keeps(&e.Head) && !yield(e) {
+					return
+				}
+			}
+			if len(some) < limit {
+				return
+			}
+			from = successor(k.row(entryTag, some[limit-1].encode()))
+		}
+	}
 }
 
 // page returns the edits after an encoded position, which may be empty.
@@ -100,9 +204,11 @@ func (k *keyHistory) page(after []byte, limit int) (heads []Head, hasMore bool) 
 		return len(heads) <= limit
 	})
 	bulkUndos := k.bulkUndos()
-	for i := range heads {
-		k.markUndone(&heads[i], bulkUndos)
-	}
+	k.b.withLookups(func() {
+		for i := range heads {
+			k.markUndone(&heads[i], bulkUndos)
+		}
+	})
 	return heads[:min(limit, len(heads))], len(heads) > limit
 }
 
@@ -141,7 +247,7 @@ func (k *keyHistory) add(e Edit) {
 	stored := entry{Details: e.Details, Number: k.log(logItem{ID: e.ID}), SentValues: e.packSent()}
 	k.pack(&e, &stored)
 	k.b.put(k.row(idTag, e.ID[:]), e.attempt())
-	k.Bytes += k.b.put(k.row(entryTag, e.encode()), stored) + indexBytes + int64(len(k.key))
+	k.Bytes += k.putEntry(&e.Head, &stored) + indexBytes + int64(len(k.key))
 	k.maybeMarkForCheck(&e.Head, stored.Number)
 	k.count(&e.Head)
 }
@@ -190,7 +296,7 @@ func (k *keyHistory) emptyBytes() int64 { return summaryBytes + 2*int64(len(k.ke
 // timeOfRead returns when the newest of some versions was accepted. One without a recent entry counts as old.
 func (k *keyHistory) timeOfRead(parents []clock.Dot) (read clock.Timestamp) {
 	const numRecent = 256
-	k.b.each(k.row(entryTag, nil), numRecent, func(row, value []byte) {
+	k.eachEntry(numRecent, func(row, value []byte) {
 		if e := decode[entryHead](k.b, value); !e.IsVoid && slices.Contains(parents, e.Dot()) {
 			read = max(read, positionAtEnd(row).Accepted)
 		}
@@ -220,7 +326,7 @@ func (k *keyHistory) pack(e *Edit, stored *entry) {
 	if !isUsable || d.IsWhole() || current.PatchBytes > len(first) {
 		*current = currentSnapshot{Number: stored.Number, Accepted: e.Accepted, Creation: e.Creation}
 		source, d = first, nil
-		k.b.put(k.table.ID.snapshotRow(k.key, current.Number), source)
+		k.b.put(k.prefix.snapshotRow(current.Number), source)
 		k.Bytes += snapshotBytes(source)
 	}
 	stored.SnapshotAge, stored.SnapshotBytes = stored.Number-current.Number, snapshotBytes(source)
@@ -238,7 +344,7 @@ func (k *keyHistory) usableSnapshot(e *Edit) ([]byte, bool) {
 	if !isOfSameValue || e.Accepted.Time().Sub(k.Snapshot.Accepted.Time()) > min(snapshotPeriod, k.table.Period) {
 		return nil, false
 	}
-	return get[[]byte](k.b, k.table.ID.snapshotRow(k.key, k.Snapshot.Number))
+	return get[[]byte](k.b, k.prefix.snapshotRow(k.Snapshot.Number))
 }
 
 // expire makes the entries before a time obsolete. The time is kept, since an absent member still has them.
@@ -273,7 +379,7 @@ func (k *keyHistory) save() {
 		k.b.totals[id].HasGap = k.b.totals[id].HasGap || k.HasGap
 		k.b.remove(id.row(summaryTag, k.key))
 	} else {
-		k.b.put(id.row(summaryTag, k.key), k.summary)
+		k.b.put(id.row(summaryTag, k.key), &k.summary)
 	}
 	switch {
 	case k.Trash != nil && k.stored.Trash == nil:

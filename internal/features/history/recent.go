@@ -1,14 +1,14 @@
 package history
 
 const (
-	// maxRecentBytes is enough for about 7,000 edits of small documents between two increments.
-	maxRecentBytes = 8 << 20
+	// maxRecentBytes is the unscaled bound. It is enough for about 7,000 edits of small documents between two increments.
+	maxRecentBytes, leastRecentBytes = 8 << 20, 2 << 20
 	// recentRowBytes is what a row takes in a map, apart from its name and value.
 	recentRowBytes = 80
 )
 
 // recentRows caches the rows that edits have written or read since their table's last increment of a continuous backup.
-// The disk has no cache, so the four lookups with which an increment finds an edit would cost a quarter of its write.
+// An increment would otherwise need four lookups to find an edit.
 //
 // Invariant: a cached row equals that on disk. Any row may be missing. The zero value caches no table.
 type recentRows struct {
@@ -35,23 +35,23 @@ func (r *recentRows) forget(id TableID) {
 }
 
 // note follows a batch that has been written. One without edits, such as that of a sweep, only removes rows.
-func (r *recentRows) note(b *batch) {
+func (r *recentRows) note(b *batch, maxBytes int64) {
 	if len(r.tables) == 0 {
 		return
 	}
 	for row, value := range b.read {
-		r.set(row, value)
+		r.set(row, value, maxBytes)
 	}
 	for row, value := range b.changed {
 		if b.read == nil {
 			value = nil
 		}
-		r.set(row, value)
+		r.set(row, value, maxBytes)
 	}
 }
 
 // set removes a row if the value is nil, or has no room.
-func (r *recentRows) set(row string, value []byte) {
+func (r *recentRows) set(row string, value []byte, maxBytes int64) {
 	var id TableID
 	copy(id[:], row[1:])
 	rows, tag := r.tables[id], row[1+len(id)]
@@ -62,7 +62,7 @@ func (r *recentRows) set(row string, value []byte) {
 		r.bytes -= recentBytes(row, old)
 		delete(rows, row)
 	}
-	if size := recentBytes(row, value); value != nil && r.bytes+size <= maxRecentBytes {
+	if size := recentBytes(row, value); value != nil && int64(r.bytes+size) <= maxBytes {
 		r.bytes += size
 		rows[row] = value
 	}
@@ -73,5 +73,6 @@ func recentBytes(row string, value []byte) int { return recentRowBytes + len(row
 func (s *Store) takeRecent(id TableID) map[string][]byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	defer s.countCachedLocked()
 	return s.recent.take(id)
 }

@@ -29,6 +29,13 @@ func (n *followedNode) Scan(from, until []byte, yield func(key, value []byte) bo
 	return n.testNode.Scan(from, until, yield)
 }
 
+func (n *followedNode) Lookups(use func(Lookup)) {
+	use(func(key []byte) ([]byte, error) {
+		n.numScans++
+		return n.lookUp(key)
+	})
+}
+
 // increment checks that the next increment is the same with and without the cache, and returns its scans with the cache.
 func (n *followedNode) increment() (numScans int) {
 	until := n.store.LastNumber(n.w.table.ID)

@@ -187,23 +187,13 @@ func (r *replay) editsOf(user string) []*Head {
 }
 
 // groupOf returns an edit, and the earlier ones that a listing joins with it.
-func (r *replay) groupOf(id ID) (group []*Head) {
-	bulkUndos, all := r.k.bulkUndos(), newRows(true)
+func (r *replay) groupOf(id ID) []*Head {
 	newestFirst := slices.SortedFunc(slices.Values(slices.Concat(r.heads, r.void)), func(a, b *Head) int { return a.compare(b.Position) })
 	at := slices.IndexFunc(newestFirst, func(h *Head) bool { return h.ID == id })
 	if at < 0 {
 		return nil
 	}
-	for _, h := range newestFirst[at:] {
-		r.k.markUndone(h, bulkUndos)
-		if row, _ := all.add(h); row.newest.ID == id {
-			group = append(group, h)
-		} else if !isWithinInterleavedPause(group[len(group)-1], h) {
-			break
-		}
-	}
-	slices.SortFunc(group, func(a, b *Head) int { return cmp.Compare(a.Accepted, b.Accepted) })
-	return group
+	return firstGroup(r.k, r.k.bulkUndos(), slices.Values(newestFirst[at:]), func(h *Head) *Head { return h })
 }
 
 // dropUndos drops the undos from the first dropped edit on, and what they have taken back, which may be earlier still.
@@ -386,7 +376,7 @@ func (r *replay) read(h *Head) (*Edit, error) {
 	if err := r.checkContext(); err != nil {
 		return nil, err
 	}
-	e, found := r.k.edit(h.ID)
+	e, found := r.k.editAt(h.Position)
 	if !found { // it has just been removed
 		return nil, cmp.Or(r.k.b.err, errBusy)
 	}

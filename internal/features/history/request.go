@@ -141,7 +141,7 @@ func (s *Service) answer(ctx context.Context, t *Table, r request) (out response
 		out = s.answerLog(b, t, r)
 		out.Dropped = lastDrop(b, t)
 	case opFetch:
-		out = answerFetch(b, t, r)
+		b.withLookups(func() { out = answerFetch(b, t, r) })
 	case opLock, opUnlock:
 		out = s.locks.answer(&r)
 	default:
@@ -223,17 +223,22 @@ func (s *Service) answerLog(b *batch, t *Table, r request) response {
 		out.HasMore = len(out.Items) == r.Limit
 		return !out.HasMore
 	})
+	b.withLookups(func() { describeItems(b, t, &out) })
+	return out
+}
+
+// describeItems adds to a part of the log what its entries are.
+func describeItems(b *batch, t *Table, out *response) {
 	for i, it := range out.Items {
-		a, isEntry := get[attempt](b, t.ID.rowOfKey(idTag, string(it.Key), it.ID[:]))
+		a, isEntry := b.attemptOf(t.ID, it)
 		if !isEntry {
 			continue
 		}
 		out.Items[i].Accepted, out.Items[i].LacksBase = a.Accepted, a.LacksBase
-		if e, _ := get[entryHead](b, t.ID.rowOfKey(entryTag, string(it.Key), a.position(it.ID).encode())); e.Sent != nil {
+		if a.isRebased {
 			out.Rebased = append(out.Rebased, it.ID)
 		}
 	}
-	return out
 }
 
 func answerFetch(b *batch, t *Table, r request) (out response) {

@@ -102,6 +102,6 @@ func (q *query) fetchAll(ctx context.Context, key string, deliveries map[ID]stri
 		e.Delivery = delivery
 		all = append(all, e)
 	}
-	slices.SortFunc(all, func(a, b Edit) int { return cmp.Or(cmp.Compare(a.Accepted, b.Accepted), b.compare(a.Position)) })
+	slices.SortFunc(all, func(a, b Edit) int { return a.compareAcceptance(b.Position) })
 	return all, nil
 }

@@ -7,8 +7,10 @@ package history
 // back from its cursor, to recognize the edits that belong to those rows.
 
 import (
+	"cmp"
 	"encoding/base64"
 	"encoding/binary"
+	"iter"
 	"slices"
 	"time"
 
@@ -77,6 +79,28 @@ func (all *rows) canJoin(r *row, h *Head) bool {
 
 func isWithinInterleavedPause(newer, older *Head) bool {
 	return newer.Time.Time().Sub(older.Time.Time()) <= maxInterleavedPause
+}
+
+// firstGroup returns the edits in the row of the first one, in the order of their acceptance. It reads only as far as that
+// row can continue.
+func firstGroup[T any](k *keyHistory, bulkUndos spans, newestFirst iter.Seq[T], headOf func(T) *Head) (group []T) {
+	all := newRows(true)
+	var first *row
+	k.b.withLookups(func() {
+		for edit := range newestFirst {
+			h := headOf(edit)
+			k.markUndone(h, bulkUndos)
+			r, _ := all.add(h)
+			first = cmp.Or(first, r)
+			if r == first {
+				group = append(group, edit)
+			} else if !isWithinInterleavedPause(&first.oldest, h) {
+				break
+			}
+		}
+	})
+	slices.SortFunc(group, func(a, b T) int { return cmp.Compare(headOf(a).Accepted, headOf(b).Accepted) })
+	return group
 }
 
 // listCursor is kv.HistoryQuery.After. That of an interleaved row also names its person, whose edits alone it lists.

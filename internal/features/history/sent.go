@@ -102,11 +102,10 @@ func (k *keyHistory) addSent(e *Edit) {
 	}
 	own.Sent, own.SentBase, own.SentValue = e.Sent, e.SentBase, e.SentValue
 	own.completeSent()
-	row := k.row(entryTag, own.encode())
-	stored, _ := get[entry](k.b, row)
-	k.Bytes -= k.b.put(row, stored)
+	stored, _ := get[entry](k.b, k.row(entryTag, own.encode()))
+	k.Bytes -= k.putEntry(&own.Head, &stored)
 	stored.Sent, stored.SentValues = own.Sent, own.packSent()
-	k.Bytes += k.b.put(row, stored)
+	k.Bytes += k.putEntry(&own.Head, &stored)
 }
 
 // withoutVoid returns the entries that have changed their key.

@@ -8,7 +8,6 @@ package history
 // That is combined with a hash of the key. The ID of a correction (correct.go) has the same form, with an inverted checksum.
 
 import (
-	"cmp"
 	"encoding/binary"
 	"slices"
 
@@ -112,12 +111,10 @@ func (u *undos) visit(h *Head) bool {
 	return true
 }
 
-// bulkUndos returns the spans of those that are in effect.
-func (k *keyHistory) bulkUndos() spans {
-	if !k.HasBulkUndos {
-		return nil
+func (k *keyHistory) idsOfBulkUndos() (ids []ID) {
+	if k.BulkUndos != nil {
+		return *k.BulkUndos
 	}
-	var ids []ID
 	k.b.scan(k.row(entryTag, nil), prefixEnd(k.row(entryTag, nil)), func(row, _ []byte) bool {
 		at := positionAtEnd(row)
 		if _, isBulk := at.span(k.key); isBulk {
@@ -125,13 +122,21 @@ func (k *keyHistory) bulkUndos() spans {
 		}
 		return true
 	})
+	return ids
+}
+
+// bulkUndos returns the spans of those that are in effect.
+func (k *keyHistory) bulkUndos() spans {
+	if !k.HasBulkUndos {
+		return nil
+	}
 	var heads []Head
-	for _, id := range ids {
+	for _, id := range k.idsOfBulkUndos() {
 		for h, found := k.head(id); found; h, found = k.head(h.ID.OfUndo()) {
 			heads = append(heads, h)
 		}
 	}
-	slices.SortFunc(heads, func(a, b Head) int { return cmp.Compare(b.Accepted, a.Accepted) })
+	slices.SortFunc(heads, func(a, b Head) int { return b.compareAcceptance(a.Position) })
 	inEffect := newUndos(k.key)
 	for i := range heads {
 		inEffect.visit(&heads[i])

@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/internal/base/memlimit"
 	"github.com/kvnode/kvnode/internal/base/record"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -20,7 +22,12 @@ type Disk interface {
 	Write(changes []Change) error
 	// Scan yields the rows in [from, until). The slices are valid only during the call.
 	Scan(from, until []byte, yield func(key, value []byte) bool) error
+	// Lookups calls use with a function that reads single rows, as they are now. use may scan, but must not write.
+	Lookups(use func(Lookup))
 }
+
+// Lookup returns a copy of a row's value, or nil if there is none. If it fails, the row is read with a scan.
+type Lookup = func(key []byte) ([]byte, error)
 
 // Change sets a row. Without a Value it deletes the row, or the range up to Until.
 type Change struct {
@@ -38,24 +45,35 @@ type Store struct {
 	codec    record.Codec
 	report   func(error)
 	keyBytes int64
+	memory   *memlimit.Limit
+	// cachedBytes is the size of recent, cache and attempts.
+	cachedBytes atomic.Int64
 
 	// writeMu is held from the first read of a batch until it is written. Readers do not take it.
 	writeMu sync.Mutex
 
-	mu      sync.Mutex // guards what follows; taken after writeMu, and never held while the disk is used
-	disk    Disk
-	totals  map[TableID]totals
-	recent  recentRows
-	cache   *rowCache
-	watches logWatches
+	mu       sync.Mutex // guards what follows; taken after writeMu, and never held while the disk is used
+	disk     Disk
+	totals   map[TableID]totals
+	recent   recentRows
+	cache    *rowCache
+	attempts *attemptCache
+	watches  logWatches
 	// isDiscarded says that the rows on disk no longer count. The next write removes them.
 	isDiscarded bool
 }
 
-// NewStore returns a store without a disk. report gets the errors that fail no call.
-func NewStore(report func(error)) *Store {
-	return &Store{codec: record.NewCodec(), report: report, keyBytes: maxKeyBytes, totals: map[TableID]totals{}, cache: &rowCache{}, watches: logWatches{}}
+// NewStore returns a store without a disk. Its caches scale with memory, which may be nil. report gets the errors that
+// fail no call.
+func NewStore(memory *memlimit.Limit, report func(error)) *Store {
+	return &Store{
+		codec: record.NewCodec(), report: report, keyBytes: maxKeyBytes, memory: memory,
+		totals: map[TableID]totals{}, cache: &rowCache{}, attempts: &attemptCache{}, watches: logWatches{},
+	}
 }
+
+// CachedBytes returns the size of the store's caches. It takes no lock.
+func (s *Store) CachedBytes() int64 { return s.cachedBytes.Load() }
 
 // SetDisk replaces the disk. With nil, the store is empty and keeps nothing.
 func (s *Store) SetDisk(d Disk) {
@@ -77,7 +95,16 @@ func (s *Store) Discard() {
 
 func (s *Store) forgetRowsLocked() {
 	s.recent = recentRows{}
-	s.cache = &rowCache{}
+	s.emptyCachesLocked()
+}
+
+func (s *Store) emptyCachesLocked() {
+	s.cache, s.attempts = &rowCache{}, &attemptCache{}
+	s.countCachedLocked()
+}
+
+func (s *Store) countCachedLocked() {
+	s.cachedBytes.Store(int64(s.recent.bytes) + s.cache.rows.Bytes() + s.attempts.bytes())
 }
 
 // IsDiscarded reports whether the disk still has what was discarded. The next Commit removes it.
@@ -96,11 +123,13 @@ func (s *Store) Commit(all []Edits, write func([]Change) error) error {
 	if b.disk == nil {
 		return write(nil)
 	}
-	b.read = map[string][]byte{}
-	for _, some := range all {
-		s.loadTotals(b, some.Table.ID)
-		s.add(b, some.Table, some.Edits)
-	}
+	b.prepareFor(all)
+	b.withLookups(func() {
+		for _, some := range all {
+			s.loadTotals(b, some.Table.ID)
+			s.add(b, some.Table, some.Edits)
+		}
+	})
 	if b.err != nil {
 		s.report(fmt.Errorf("some edits are left out of the history: %w", b.err))
 	}
@@ -153,9 +182,9 @@ func (s *Store) newBatch() *batch {
 }
 
 func (s *Store) newBatchLocked() *batch {
-	b := &batch{codec: s.codec, changed: map[string][]byte{}, totals: map[TableID]*totals{}}
-	if !s.isDiscarded {
-		b.disk = s.disk
+	b := &batch{codec: s.codec, changed: map[string][]byte{}, totals: map[TableID]*totals{}, entriesOf: map[keyPrefix][]string{}}
+	if !s.isDiscarded && s.disk != nil {
+		b.disk, b.attempts = s.disk, s.attempts
 	}
 	return b
 }
@@ -215,8 +244,10 @@ func (s *Store) finishLocked(b *batch, write func([]Change) error) error {
 		s.forgetRowsLocked() // a failed write may have reached the disk
 		return err
 	}
-	s.recent.note(b)
-	b.cache.note(b)
+	s.recent.note(b, s.memory.ScaleDownTo(maxRecentBytes, leastRecentBytes))
+	b.cache.note(b, s.memory.ScaleDownTo(maxCachedBytes, leastCachedBytes))
+	b.attempts.note(b.changedAttempts, s.memory.Scale(maxAttemptBytes))
+	s.countCachedLocked()
 	for id, t := range b.totals {
 		if t.LastNumber != s.totals[id].LastNumber {
 			s.watches.wake(id)
@@ -235,7 +266,7 @@ func (s *Store) update(id TableID, change func(*batch)) error {
 		return nil
 	}
 	s.loadTotals(b, id)
-	change(b)
+	b.withLookups(func() { change(b) })
 	return s.finishLocked(b, func(changes []Change) error {
 		if len(changes) == 0 {
 			return b.err
@@ -267,7 +298,7 @@ func (s *Store) drop(id TableID) error {
 	s.mu.Lock()
 	delete(s.totals, id)
 	s.recent.forget(id)
-	s.cache = &rowCache{}
+	s.emptyCachesLocked()
 	s.mu.Unlock()
 	if b.disk == nil {
 		return nil
@@ -307,10 +338,17 @@ func (s *Store) Move(from, to Disk, hasRoom func() bool) error {
 // keysAfter returns some keys with a prefix that have a row of one kind, with the rows' values.
 func keysAfter[T any](b *batch, id TableID, tag byte, prefix, after string) (keys []string, values []T) {
 	const limit = 256
-	start := len(id.row(tag, ""))
-	b.scan(id.row(tag, max(prefix, after+"\x00")), prefixEnd(id.row(tag, prefix)), func(row, value []byte) bool {
-		keys, values = append(keys, string(row[start:])), append(values, decode[T](b, value))
+	b.scanKeys(id, tag, prefix, after, func(key string, value []byte) bool {
+		keys, values = append(keys, key), append(values, decode[T](b, value))
 		return len(keys) < limit
 	})
 	return keys, values
+}
+
+// scanKeys is scan for the rows of one kind that are named by their keys.
+func (b *batch) scanKeys(id TableID, tag byte, prefix, after string, yield func(key string, value []byte) bool) {
+	start := len(id.row(tag, ""))
+	b.scan(id.row(tag, max(prefix, after+"\x00")), prefixEnd(id.row(tag, prefix)), func(row, value []byte) bool {
+		return yield(string(row[start:]), value)
+	})
 }

@@ -46,7 +46,7 @@ type item struct {
 
 // items returns all entries, in the order in which they were accepted. Their Places have only the first field.
 func (k *keyHistory) items() (all []*item) {
-	k.b.each(k.row(entryTag, nil), math.MaxInt, func(row, value []byte) {
+	k.eachEntry(math.MaxInt, func(row, value []byte) {
 		e := decode[entryHead](k.b, value)
 		if len(e.Places) > 0 {
 			field, _, _ := strings.Cut(strings.TrimPrefix(e.Places[0], "/"), "/")
@@ -57,7 +57,7 @@ func (k *keyHistory) items() (all []*item) {
 			bytes: int64(len(row)+len(value)+len(k.key)) + indexBytes, snapshotBytes: e.SnapshotBytes,
 		})
 	})
-	slices.SortFunc(all, func(a, b *item) int { return cmp.Or(cmp.Compare(a.Accepted, b.Accepted), b.compare(a.Position)) })
+	slices.SortFunc(all, func(a, b *item) int { return a.compareAcceptance(b.Position) })
 	return all
 }
 
@@ -269,9 +269,7 @@ func (k *keyHistory) removeIf(all []*item, goes func(*item) bool) {
 			if k.table.isTooOld(it.Accepted) {
 				k.noteDropped(it)
 			}
-			k.b.remove(k.row(entryTag, it.encode()))
-			k.b.remove(k.row(idTag, it.ID[:]))
-			k.b.remove(k.table.ID.logRow(it.number))
+			k.removeEntry(it)
 			continue
 		}
 		k.count(&it.Head)
@@ -283,7 +281,7 @@ func (k *keyHistory) removeIf(all []*item, goes func(*item) bool) {
 	}
 	for _, it := range all {
 		if !isUsed[it.snapshot] {
-			k.b.remove(k.table.ID.snapshotRow(k.key, it.snapshot))
+			k.b.remove(k.prefix.snapshotRow(it.snapshot))
 		}
 	}
 }

@@ -17,6 +17,12 @@ import (
 const (
 	// bufferBytes is the unscaled size of each of the store's two write buffers.
 	bufferBytes = 4 << 20
+	// cacheBytes is the unscaled size of the block cache, which only histories need. The Bloom filters of a million
+	// edits take about 5 MiB of it.
+	cacheBytes, leastCacheBytes = 16 << 20, 2 << 20
+	// flushesPerCompaction is high because most rows of a history are in the order of a hash. Each flush therefore overlaps
+	// the whole level below, which a compaction rewrites.
+	flushesPerCompaction = 8
 	// changeBytes is the size of a change in a batch, apart from its keys and value.
 	changeBytes = 16
 )
@@ -39,7 +45,7 @@ func (s *store) open(path string) error {
 	limit := s.dir.cfg.Memory
 	opened, err := disk.Open(path, disk.Options{
 		Report: s.report, ReserveBytes: minFreeBytes, GraceBytes: graceBytes, BufferBytes: limit.ScaleDownTo(bufferBytes, bufferBytes/2), Memory: limit,
-		SeparateValues: true,
+		CacheBytes: limit.ScaleDownTo(cacheBytes, leastCacheBytes), FlushesPerCompaction: flushesPerCompaction, SeparateValues: true,
 	})
 	if err == nil {
 		s.Store = opened
@@ -124,6 +130,23 @@ func (s *store) Scan(from, until []byte, yield func(key, value []byte) bool) err
 		return nil
 	}
 	return err
+}
+
+// Lookups lets the engine read single keys, much faster than with scans. The value of an absent key is nil.
+func (s *store) Lookups(use func(lookUp func(key []byte) ([]byte, error))) {
+	if s.dir.fakeScanErr != nil || s.Store == nil {
+		use(func([]byte) ([]byte, error) { return nil, s.dir.fakeScanErr })
+		return
+	}
+	s.Store.Lookups(func(get func([]byte) ([]byte, error)) {
+		use(func(key []byte) ([]byte, error) {
+			value, err := get(key)
+			if errors.Is(err, disk.ErrNotFound) {
+				return nil, nil
+			}
+			return value, err
+		})
+	})
 }
 
 // faultRecorder remembers the first scan that failed without finding damage, and logs the progress.
