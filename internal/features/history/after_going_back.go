@@ -5,9 +5,12 @@ package history
 
 import (
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/zeebo/xxh3"
+
+	"github.com/kvnode/kvnode/clock"
 )
 
 // guardAfterGoingBack wraps the decision for the undo of one edit.
@@ -17,13 +20,24 @@ func (k *keyHistory) guardAfterGoingBack(e *Edit, decide decision) decision {
 		if err != nil || undone == nil || !undone.Exists || !shown.Exists {
 			return undone, err
 		}
-		all := k.items()
-		later := slices.IndexFunc(all, func(it *item) bool { return it.Accepted > e.Accepted && wentBack.isOn(it.ID) && !k.isUndone(it.ID) })
+		all := k.wentBackAfter(e.Accepted)
+		later := slices.IndexFunc(all, func(p Position) bool { return !k.isUndone(p.ID) })
 		if later >= 0 && changesSum(handler, shown.Value, undone.Value) {
 			return nil, e.Refuse(reasonAfterGoingBack(all[later].ID))
 		}
 		return undone, k.b.err
 	}
+}
+
+// wentBackAfter returns the edits since a time that have gone back, in the order of their acceptance. It decodes no entry.
+func (k *keyHistory) wentBackAfter(accepted clock.Timestamp) (all []Position) {
+	k.eachEntry(math.MaxInt, func(row, _ []byte) {
+		if p := positionAtEnd(row); p.Accepted > accepted && wentBack.isOn(p.ID) {
+			all = append(all, p)
+		}
+	})
+	slices.SortFunc(all, Position.compareAcceptance)
+	return all
 }
 
 // isUndone follows the chain of single undos.
