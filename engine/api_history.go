@@ -62,7 +62,7 @@ func (s historySource) Table(ctx context.Context, name string) (*history.Table, 
 		p.view(func(r *replica.Replica) { hasLogged = hasLogged || len(r.LoggedEdits()) > 0 })
 	}
 	if hasLogged || len(s.e.shared.store.unwrittenEdits.all()) > 0 {
-		if err := s.cluster.Sync(ctx); err != nil && !errors.Is(err, errDiskFailed) { // the members can still answer
+		if err := s.sync(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -71,6 +71,22 @@ func (s historySource) Table(ctx context.Context, name string) (*history.Table, 
 	h.RemovalsWin = handler.RemovalsWin()
 	h.MergedAt = s.e.shared.restoreTime(mergeEvent(t))
 	return h, nil
+}
+
+func (s historySource) AwaitEdits(ctx context.Context, h *history.Table, key string) error {
+	t, err := s.e.shared.store.table(h.Name)
+	if err != nil || len(s.e.shared.unwrittenEditsOf(t, key)) == 0 {
+		return err
+	}
+	return s.sync(ctx)
+}
+
+// sync ignores a failed disk, because the members can still answer.
+func (s historySource) sync(ctx context.Context) error {
+	if err := s.cluster.Sync(ctx); !errors.Is(err, errDiskFailed) {
+		return err
+	}
+	return nil
 }
 
 func (s historySource) ThreeWayTable(ctx context.Context, name string) (_ *history.Table, hasHistory bool, _ error) {

@@ -162,19 +162,26 @@ func (sh *sharedState) keepLastValue(t *table, w *replica.Write) {
 // lastValue returns what this node's history has as the last value of an absent key, or nil, and its time. It reads the
 // disk, and the key's partition must not be locked.
 func (sh *sharedState) lastValue(t *table, key string) ([]byte, clock.Timestamp) {
+	return sh.history.LastValue(sh.historyOf(t), key, sh.unwrittenEditsOf(t, key))
+}
+
+// unwrittenEditsOf returns the edits of a key that may not be on disk yet. The key's partition must not be locked.
+func (sh *sharedState) unwrittenEditsOf(t *table, key string) (unwritten []history.Edit) {
 	// An edit moves from the log to the queue and then to the disk, so they are read in that order.
 	p := t.partition(key)
 	newest := loggedEdits{p: p}
 	p.view(func(r *replica.Replica) { newest.edits = r.LoggedEdits() })
-	var unwritten []history.Edit
 	for _, logged := range append(sh.store.unwrittenEdits.all(), newest) {
+		if logged.p != p {
+			continue
+		}
 		for i := range logged.edits {
-			if logged.p == p && logged.edits[i].Key == key {
+			if logged.edits[i].Key == key {
 				unwritten = append(unwritten, sh.historyEdit(t, &logged.edits[i]))
 			}
 		}
 	}
-	return sh.history.LastValue(sh.historyOf(t), key, unwritten)
+	return unwritten
 }
 
 // loggedEdits is what was taken from the edit log of one partition.

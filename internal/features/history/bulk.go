@@ -1,7 +1,7 @@
 package history
 
 // A bulk undo first copies what this node lacks of the members' entries, and then reads only its own disk. It goes through
-// the keys in order, a page at a time.
+// the keys in order, a page at a time. Many keys of a page are undone at once, so that their writes share syncs and frames.
 //
 // Someone deletes the documents of a space, and fills its quota with keys of his own. The documents can return only when
 // those are gone. So the first pass reports no key that fails, and a second pass begins at the first such key.
@@ -13,6 +13,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/kvnode/kvnode/internal/base/caller"
@@ -27,6 +29,8 @@ const (
 	pageTime = time.Second
 	// maxAttempts bounds how often a key is read again because somebody has just edited it.
 	maxAttempts = 5
+	// maxWorkers bounds the keys that are undone at once, and maxWorkingBytes the size of their histories together.
+	maxWorkers, maxWorkingBytes = 64, 4 << 20
 )
 
 var (
@@ -144,23 +148,18 @@ func (u *bulk) undoGroup(ctx context.Context) error {
 }
 
 func (u *bulk) undoPage(ctx context.Context) error {
-	b, began := u.service.store.newBatch(), time.Now()
-	next := func() []string {
-		keys, _ := keysAfter[summary](b, u.table.ID, summaryTag, u.asked.Prefix, string(u.cursor.After))
-		u.limiter.ChargeRead(len(keys), 0)
-		return keys
+	b, deadline := u.service.store.newBatch(), time.Now().Add(pageTime)
+	keys, summaries := keysAfter[summary](b, u.table.ID, summaryTag, u.asked.Prefix, string(u.cursor.After))
+	u.limiter.ChargeRead(len(keys), 0)
+	if err := u.finishAll(ctx, u.tryAll(ctx, keys, numWorkers(ctx, summaries), deadline), deadline); err != nil {
+		return err
 	}
-	for i, key := range next() {
-		err := u.visit(ctx, key)
-		if err != nil && i == 0 {
-			return err
-		}
-		// The client must learn what has been done. If the error lasts, its next request gets it.
-		if err != nil || time.Since(began) > pageTime {
-			break
-		}
-	}
-	if len(next()) == 0 {
+	hasMore := false
+	b.scanKeys(u.table.ID, summaryTag, u.asked.Prefix, string(u.cursor.After), func(string, []byte) bool {
+		hasMore = true
+		return false
+	})
+	if !hasMore {
 		if !u.cursor.HasFailed {
 			return b.err
 		}
@@ -170,19 +169,108 @@ func (u *bulk) undoPage(ctx context.Context) error {
 	return b.err
 }
 
-// visit undoes a key, and moves the cursor past it. It returns only the errors that are not a matter of that key.
+// numWorkers returns how many of some keys may be undone at once. An end user gets one at a time, because each write
+// changes what a quota leaves for the next.
+func numWorkers(ctx context.Context, summaries []summary) int {
+	if _, endUser := caller.Writer(ctx); endUser != nil {
+		return 1
+	}
+	largest := int64(1)
+	for i := range summaries {
+		largest = max(largest, summaries[i].Bytes)
+	}
+	return max(1, min(len(summaries), maxWorkers, int(maxWorkingBytes/largest)))
+}
+
+// outcome is the result of an attempt on one key.
+type outcome struct {
+	key  string
+	done kv.UndoneKey
+	err  error
+}
+
+// tryAll makes one attempt on each of the first keys. It takes no further key after the deadline, or after an error that is
+// not a matter of one key.
+func (u *bulk) tryAll(ctx context.Context, keys []string, numWorkers int, deadline time.Time) []outcome {
+	all := make([]outcome, len(keys))
+	var numTaken atomic.Int64
+	var mustStop atomic.Bool
+	var workers sync.WaitGroup
+	for range numWorkers {
+		workers.Go(func() {
+			for !mustStop.Load() {
+				i := int(numTaken.Add(1)) - 1
+				if i >= len(keys) {
+					return
+				}
+				done, err := u.undoKey(ctx, keys[i])
+				all[i] = outcome{keys[i], done, err}
+				if endsPage(err) || time.Now().After(deadline) {
+					mustStop.Store(true)
+				}
+			}
+		})
+	}
+	workers.Wait()
+	return all[:min(len(all), int(numTaken.Load()))]
+}
+
+// endsPage reports whether an error is not a matter of one key.
+func endsPage(err error) bool { return err != nil && !isRefusalOfKey(err) }
+
+// finishAll adds outcomes to the page in order, and tries again on the keys that were busy. It fails only if the page has
+// achieved nothing. Otherwise the client must learn what has been done, and if the error lasts, its next request gets it.
+func (u *bulk) finishAll(ctx context.Context, all []outcome, deadline time.Time) error {
+	for i, o := range all {
+		var err error
+		switch {
+		case !errors.Is(o.err, errBusy):
+			err = u.finish(o)
+		case i > 0 && time.Now().After(deadline):
+			err = errBusy // the next page begins with this key
+		default:
+			err = u.visit(ctx, o.key)
+		}
+		if err == nil {
+			continue
+		}
+		u.listWritten(all[i+1:])
+		if i == 0 && len(u.page.Keys) == 0 {
+			return err
+		}
+		break
+	}
+	return nil
+}
+
+// listWritten is for keys beyond the cursor. The next page will find nothing left to undo in those that have been written.
+func (u *bulk) listWritten(beyond []outcome) {
+	for _, o := range beyond {
+		if o.err == nil && o.done.ID != "" {
+			u.page.Keys = append(u.page.Keys, o.done)
+		}
+	}
+}
+
+// visit undoes a key, and finishes it.
 func (u *bulk) visit(ctx context.Context, key string) error {
-	var done kv.UndoneKey
-	err := u.retryIfBusy(ctx, func() (err error) {
-		done, err = u.undoKey(ctx, key)
+	o := outcome{key: key}
+	o.err = u.retryIfBusy(ctx, func() (err error) {
+		o.done, err = u.undoKey(ctx, key)
 		return err
 	})
+	return u.finish(o)
+}
+
+// finish lists a key, and moves the cursor past it. It returns only the errors that are not a matter of that key.
+func (u *bulk) finish(o outcome) error {
+	key, done, err := o.key, o.done, o.err
 	switch {
 	case err == nil && done.Kind == "":
 		// Nothing is left to undo.
 	case err == nil:
 		u.page.Keys = append(u.page.Keys, done)
-	case !isRefusalOfKey(err):
+	case endsPage(err):
 		return err
 	case u.cursor.IsLastPass:
 		u.page.Keys = append(u.page.Keys, kv.UndoneKey{Key: key, Edits: done.Edits, Error: err.Error()})
@@ -210,7 +298,7 @@ func isRefusalOfKey(err error) bool {
 	return slices.ContainsFunc(refusals, func(refusal error) bool { return errors.Is(err, refusal) })
 }
 
-// undoKey returns no Kind if the key needs no write.
+// undoKey returns no Kind if the key needs no write. It does not modify u.
 func (u *bulk) undoKey(ctx context.Context, key string) (kv.UndoneKey, error) {
 	k := u.service.store.newBatch().open(u.table, key)
 	u.limiter.ChargeRead(int(k.Edits), 0)
@@ -301,7 +389,7 @@ func (u *bulk) checkNoneEvicted(k *keyHistory) error {
 
 // checkUnchanged makes sure that the value which has just been read contains no edit that k lacks.
 func (u *bulk) checkUnchanged(ctx context.Context, k *keyHistory) error {
-	if _, err := u.service.engine.Table(ctx, u.table.Name); err != nil {
+	if err := u.service.engine.AwaitEdits(ctx, u.table, k.key); err != nil {
 		return err
 	}
 	now := k.b.open(u.table, k.key)

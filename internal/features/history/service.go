@@ -39,6 +39,8 @@ type Engine interface {
 	Tables() []*Table
 	// Table finds a table, once the edits that it has so far are in the store. It fails if the table has no history.
 	Table(ctx context.Context, name string) (*Table, error)
+	// AwaitEdits waits until the edits that one key has so far are in the store.
+	AwaitEdits(ctx context.Context, t *Table, key string) error
 	// ThreeWayTable is Table for any table that takes saves.
 	ThreeWayTable(ctx context.Context, name string) (_ *Table, hasHistory bool, _ error)
 	// Read returns what readers get for a key.
