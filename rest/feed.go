@@ -44,6 +44,7 @@ func (c *Client) openDeviceFeed(ctx context.Context, r feed.Request) (io.ReadClo
 	open.header.Set(httpwire.HeaderReplicaAncestors, "true")
 	open.header.Set(httpwire.HeaderReplicaFetches, strconv.FormatBool(r.FetchesLarge))
 	open.header.Set(httpwire.HeaderReplicaPatches, strconv.FormatBool(r.ReadsPatches))
+	open.header.Set(httpwire.HeaderReplicaDifferences, "true") // feed.Decompress reads them
 	if r.PausesSpaces {
 		open.header.Set(httpwire.HeaderReplicaPauses, "true")
 	}

@@ -61,6 +61,15 @@ test("hashes and partial contexts are those of Go", () => {
   assert.equal(numChecked, 22);
 });
 
+test("blocks of differences are expanded as in Go, and a copy from outside the window is refused", async () => {
+  const read = async (blocks) => {
+    const oneByOne = Array.from(blocks, (byte) => Uint8Array.of(byte)).values();
+    return (await Array.fromAsync(feed.readBlocks(oneByOne))).map((contents) => new TextDecoder().decode(contents));
+  };
+  assert.deepEqual(await read(bytes(golden.get("differences"), "hex")), ["one 1, two 2", "two 2, one 1!", "one 3, two 2"]);
+  await assert.rejects(read([1, 6, 0, 4, 0]), { code: "bad_answer" });
+});
+
 test("frames and answers are decoded as in Go, however they are divided", async () => {
   const frames = {};
   for (const dump of readFileSync("internal/sync/feed/testdata/messages.golden", "utf8").trim().split("\n\n")) {

@@ -224,3 +224,25 @@ for (let seed = FIRST_SEED; seed < FIRST_SEED + SCENARIOS; seed++) {
     assert.deepEqual((await remote.get(key)).json(), { n: lines.length * KEYS, text });
   });
 }
+
+test("with ten typists, differences halve what a listener gets for a key", OPTIONS, async (t) => {
+  const lines = Array.from({ length: 10 }, (_, i) => `${i} ${createHash("sha512").update(`${i}`).digest("hex").repeat(4)}`);
+  await remote.put("ten", { text: lines.join("\n") });
+  const [listener, older] = [new Browser([first]), new Browser([first])];
+  older.intercept = (_, send, { headers }) => send({ headers: { ...headers, "Replica-Differences": "false" } });
+  const open = (browser) => openTab(t, browser, { siblingValues: false, prefixes: ["ten"] });
+  const stores = [await open(listener), await open(older)];
+  const shows = async (store, text) => (await store.table("notes").get("ten")).json().text === text;
+  let seen = await remote.get("ten");
+  for (let key = 0; key < KEYS; key++) {
+    if (key === 10) listener.bytes = older.bytes = 0;
+    const latest = await remote.get("ten"), typed = seen.json().text.split("\n"); // nobody has seen the last key
+    typed[key % 10] += "x";
+    lines[key % 10] += "x";
+    await remote.save(seen, { text: typed.join("\n") });
+    seen = latest;
+    for (const store of stores) await until(() => shows(store, lines.join("\n")));
+  }
+  t.diagnostic(`${listener.bytes} bytes with differences, and ${older.bytes} without`);
+  assert.ok(listener.bytes < older.bytes / 2);
+});

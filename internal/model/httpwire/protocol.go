@@ -81,14 +81,15 @@ const HeaderReplicaConfirm = "Replica-Confirm"
 // A replica opens a feed with the first two, and a device with the third. They say that it can decode those parts of
 // frames, which a node of version 0.4.0 leaves out otherwise. The others carry the options of a feed.Request.
 const (
-	HeaderReplicaOverlaps  = "Replica-Overlaps"
-	HeaderReplicaLineage   = "Replica-Lineage"
-	HeaderReplicaAncestors = "Replica-Ancestors"
-	HeaderReplicaFetches   = "Replica-Fetches"
-	HeaderReplicaPatches   = "Replica-Patches"
-	HeaderReplicaHashes    = "Replica-Hashes"
-	HeaderReplicaPauses    = "Replica-Pauses"
-	HeaderReplicaReports   = "Replica-Reports"
+	HeaderReplicaOverlaps    = "Replica-Overlaps"
+	HeaderReplicaLineage     = "Replica-Lineage"
+	HeaderReplicaAncestors   = "Replica-Ancestors"
+	HeaderReplicaFetches     = "Replica-Fetches"
+	HeaderReplicaPatches     = "Replica-Patches"
+	HeaderReplicaDifferences = "Replica-Differences"
+	HeaderReplicaHashes      = "Replica-Hashes"
+	HeaderReplicaPauses      = "Replica-Pauses"
+	HeaderReplicaReports     = "Replica-Reports"
 )
 
 // With PreferValueOnce in HeaderPrefer, the only sibling of an entry need not repeat its value.

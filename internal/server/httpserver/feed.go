@@ -60,6 +60,7 @@ func (s *Server) feed(w *responseWriter, r *http.Request) error {
 		req.FollowsReports = r.Header.Get(httpwire.HeaderReplicaReports) == "true"
 		req.FetchesLarge = r.Header.Get(httpwire.HeaderReplicaFetches) == "true"
 		req.ReadsPatches = r.Header.Get(httpwire.HeaderReplicaPatches) == "true"
+		req.ReadsDifferences = r.Header.Get(httpwire.HeaderReplicaDifferences) == "true"
 		if r.Header.Get(httpwire.HeaderReplicaHashes) == "true" {
 			req = feed.WithSiblingHashes(req)
 		}

@@ -1834,6 +1834,7 @@ paths:
         - {name: Replica-Pauses, in: header, description: The device keeps its spaces while the feed announces them as paused, schema: {type: boolean}}
         - {name: Replica-Reports, in: header, description: The device wants to be told when its reports of overlaps change, schema: {type: boolean}}
         - {name: Replica-Hashes, in: header, description: The device wants hashes in place of the values of a resolved key's siblings, schema: {type: boolean}}
+        - {name: Replica-Differences, in: header, description: The device accepts blocks that are differences from earlier ones, schema: {type: boolean}}
         - {name: Replica-Patches, in: header, description: The replica accepts patches in place of large values, schema: {type: boolean}}
       requestBody:
         required: true

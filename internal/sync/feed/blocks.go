@@ -3,7 +3,7 @@ package feed
 // A device's feed is a sequence of blocks, whose contents together are the frames. A block is a varint
 // of twice its length, plus one if it is compressed, and then the bytes or one complete DEFLATE stream.
 // Blocks do not depend on each other. So a core keeps no compressor for a connection, and compresses a
-// shared section once for all devices.
+// shared section once for all devices. The exception is in differences.go.
 
 import (
 	"bufio"
@@ -90,6 +90,7 @@ type blockReader struct {
 	left             []byte
 	stored, inflated bytes.Buffer
 	inflater         io.Reader
+	window           Window
 	err              error
 }
 
@@ -110,23 +111,45 @@ func (r *blockReader) Read(p []byte) (int, error) {
 }
 
 func (r *blockReader) next() ([]byte, error) {
-	header, err := binary.ReadUvarint(r.from)
+	header, err := r.readStored()
 	switch {
-	case header>>1 > MaxBlockBytes:
-		return nil, fmt.Errorf("%w: a block of %d bytes: check that the address is that of a node", ErrMalformed, header>>1)
 	case err != nil:
 		return nil, err
-	}
-	r.stored.Reset()
-	switch _, err := io.CopyN(&r.stored, r.from, int64(header>>1)); {
-	case errors.Is(err, io.EOF):
-		return nil, io.ErrUnexpectedEOF
-	case err != nil:
-		return nil, err
+	case header == differencesMark:
+		return r.nextDifferences()
 	case header&1 == 0:
 		return r.stored.Bytes(), nil
 	}
 	return r.inflate()
+}
+
+func (r *blockReader) nextDifferences() ([]byte, error) {
+	switch header, err := r.readStored(); {
+	case errors.Is(err, io.EOF):
+		return nil, io.ErrUnexpectedEOF
+	case err != nil:
+		return nil, err
+	case header&1 != 0:
+		return nil, fmt.Errorf("%w: a block of differences is compressed", ErrMalformed)
+	}
+	return r.window.expand(r.stored.Bytes())
+}
+
+// readStored reads the header of a block, and puts its bytes into r.stored.
+func (r *blockReader) readStored() (header uint64, err error) {
+	header, err = binary.ReadUvarint(r.from)
+	switch {
+	case header>>1 > MaxBlockBytes:
+		return 0, fmt.Errorf("%w: a block of %d bytes: check that the address is that of a node", ErrMalformed, header>>1)
+	case err != nil:
+		return 0, err
+	}
+	r.stored.Reset()
+	_, err = io.CopyN(&r.stored, r.from, int64(header>>1))
+	if errors.Is(err, io.EOF) {
+		return 0, io.ErrUnexpectedEOF
+	}
+	return header, err
 }
 
 func (r *blockReader) inflate() ([]byte, error) {

@@ -3,8 +3,10 @@ package feed_test
 import (
 	"bytes"
 	"encoding/base64"
+	"fmt"
 	"io"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -24,4 +26,42 @@ func TestBlocksTakeAQuarterOffBase64(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, text, read)
 	}
+}
+
+func TestDifferencesGiveBackTheirContentsBetweenOtherBlocks(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	var window feed.Window
+	var c feed.Compressor
+	var blocks, want, contents []byte
+	for range 2000 {
+		from := random.IntN(len(contents) + 1)
+		to := min(from+random.IntN(20), len(contents))
+		contents = slices.Concat(contents[:from], fmt.Append(nil, random.Uint64()>>random.IntN(64)), contents[to:])
+		contents = contents[:min(len(contents), feed.WindowBytes)]
+		if random.IntN(10) == 0 {
+			blocks = c.AppendBlocks(blocks, contents)
+		} else {
+			blocks = window.AppendBlock(blocks, contents)
+		}
+		want = append(want, contents...)
+	}
+	read, err := io.ReadAll(feed.Decompress(bytes.NewReader(blocks)))
+	require.NoError(t, err)
+	require.Equal(t, want, read)
+	require.Less(t, len(blocks), len(want)/5)
+}
+
+func FuzzDifferencesStayWithinTheirWindow(f *testing.F) {
+	for _, steps := range [][]byte{{0, 4, 0}, {0, 9, 0}, {0, 4, 1}, {1, 'a', 4}, {9}, bytes.Repeat([]byte{0, 8, 0, 0, 0, 15}, 300)} {
+		f.Add(steps)
+	}
+	f.Fuzz(func(t *testing.T, steps []byte) {
+		const first = "12345678"
+		blocks := feed.AppendStoredBlock(append(new(feed.Window).AppendBlock(nil, []byte(first)), 1), steps)
+		read, err := io.ReadAll(feed.Decompress(bytes.NewReader(blocks)))
+		require.LessOrEqual(t, len(read), len(first)+feed.WindowBytes)
+		if err != nil {
+			require.ErrorIs(t, err, feed.ErrMalformed)
+		}
+	})
 }

@@ -43,6 +43,9 @@ func TestMessagesOfABrowserMatchTheGoldenFile(t *testing.T) {
 	add("push", browserPush().Encode())
 	add("delivered", (&feed.Frame{Sections: []feed.Section{{Kind: feed.Delivered, Table: "t", Key: "\xff", Token: "ctx"}}}).Append(nil))
 
+	var window feed.Window
+	add("differences", window.AppendBlock(window.AppendBlock(window.AppendBlock(nil, []byte("one 1, two 2")), []byte("two 2, one 1!")), []byte("one 3, two 2")))
+
 	context := backend.JoinContext([]byte("tag\xff"), []byte{partial.FullToken, 0xfb, 0xff})
 	add("narrowed", []byte(partial.Narrow(context)))
 	for _, e := range goldenEntries() {

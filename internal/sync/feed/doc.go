@@ -111,6 +111,8 @@
 //  13. Otherwise the replica reconnects, and the catch-up has the whole value. If that happens twice in a minute, it
 //     reconnects without ReadsPatches.
 //
+// With [Request.ReadsDifferences], the small frames of edits are sent as differences from earlier ones; see [Window].
+//
 // A device whose request is [WithSiblingHashes] gets hashes in place of the values of a resolved key's siblings.
 //
 // # Prefixes

@@ -40,10 +40,12 @@ type Request struct {
 	// IsDevice asks for a device's feed.
 	IsDevice bool
 	// FetchesLarge says that a device accepts references to entries, and comparisons of strong tables. Encode leaves
-	// it out, like the next four fields; the transport sends them separately.
+	// it out, like the next five fields; the transport sends them separately.
 	FetchesLarge bool
 	// ReadsPatches says that the replica can decode what AppendPatched appends.
 	ReadsPatches bool
+	// ReadsDifferences says that a device can decode the blocks of a Window.
+	ReadsDifferences bool
 	// PausesSpaces says that a device understands Access.SpacesPaused.
 	PausesSpaces bool
 	// FollowsReports asks for Reports sections in a device's feed.

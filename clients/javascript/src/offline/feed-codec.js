@@ -2,6 +2,7 @@
 
 import { concat, fromBase64, isEqual, toBase64 } from "../encoding.js";
 import { applySteps, encodeSteps } from "../patch.js";
+import { DIFFERENCES_MARK, Window } from "./differences.js";
 import { deflate, keyBytes, need, Reader, toKey, Writer } from "./wire.js";
 import { hashOfValue, xxh3 } from "./xxh3.js";
 
@@ -133,12 +134,15 @@ async function* readRecords(chunks, sizeOfFirst) {
  * @returns {AsyncGenerator<Uint8Array, void>}
  */
 export async function* readBlocks(chunks) {
+  const window = new Window();
   for await (const blocks of readRecords(chunks, sizeOfBlock)) {
     const contents = [];
     let bytes = 0;
     for (const block of blocks) {
-      const from = new Reader(block), isCompressed = from.number() % 2 === 1;
-      const content = isCompressed ? await deflate(from.take(), DecompressionStream) : from.take();
+      const hasDifferences = block[0] === DIFFERENCES_MARK, from = new Reader(block.subarray(hasDifferences ? 1 : 0));
+      const isCompressed = from.number() % 2 === 1;
+      const data = isCompressed ? await deflate(from.take(), DecompressionStream) : from.take();
+      const content = hasDifferences ? window.expand(data) : data;
       contents.push(content);
       bytes += content.length;
       if (bytes < MAX_BLOCK_BYTES && block !== blocks.at(-1)) continue;
@@ -150,8 +154,9 @@ export async function* readBlocks(chunks) {
 
 /** @param {Uint8Array} bytes */
 function sizeOfBlock(bytes) {
-  for (let i = 0, header = 0; i < bytes.length; i++) {
-    header += (bytes[i] & 127) * 128 ** i;
+  const start = bytes[0] === DIFFERENCES_MARK ? 1 : 0;
+  for (let i = start, header = 0; i < bytes.length; i++) {
+    header += (bytes[i] & 127) * 128 ** (i - start);
     need(header <= 2 * MAX_BLOCK_BYTES + 1);
     if (bytes[i] < 128) return i + 1 + (header >> 1);
   }

@@ -11,7 +11,7 @@ import { now, pauseAfter } from "./tasks.js";
 
 const HEADERS = {
   "Replica-Ancestors": "true", "Replica-Fetches": "true", "Replica-Patches": "true", "Replica-Pauses": "true",
-  "Replica-Reports": "true",
+  "Replica-Reports": "true", "Replica-Differences": "true",
 };
 const ATTEMPT_DELAY_MS = 2000;
 /**

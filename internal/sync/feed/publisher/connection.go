@@ -96,6 +96,9 @@ func newConnection(p *Publisher, id string, client Client, req feed.Request, sin
 	}
 	if req.IsDevice {
 		c.device = &device{fetchesLarge: req.FetchesLarge, hashesSiblings: feed.WantsSiblingHashes(req), charge: client.Charge, tokensAt: time.Now()}
+		if req.ReadsDifferences {
+			c.out.window = new(feed.Window)
+		}
 		c.heartbeat = deviceHeartbeatInterval
 		c.tables.keysOf, c.catchUps.device = client.Keys, c.device
 		c.tables.spacesOf, c.tables.spacesEpoch = client.SpacesVersion, client.SpacesEpoch

@@ -7,6 +7,7 @@ import (
 
 	"github.com/kvnode/kvnode/internal/sync/feed"
 	"github.com/kvnode/kvnode/internal/users/access"
+	"github.com/kvnode/kvnode/kv"
 )
 
 const (
@@ -48,10 +49,12 @@ type span struct {
 	reference []byte
 	// patched is the entry with patches, if it has any and is not large with them.
 	patched []byte
+	// isEdit says that the value has changed in a small part, or has several writers. Similar entries will probably follow.
+	isEdit bool
 }
 
-func spanOf(key string, at byteRange, reference, patched []byte) span {
-	s := span{key: key, byteRange: at, reference: reference}
+func spanOf(e *kv.Entry, at byteRange, reference, patched []byte) span {
+	s := span{key: e.Key, byteRange: at, reference: reference, isEdit: patched != nil || len(e.Siblings) > 1}
 	if len(patched) <= feed.MaxInlineBytes {
 		s.patched = patched
 	}
@@ -94,6 +97,14 @@ func (s *section) hasAny(keys access.Keys) bool {
 		slices.ContainsFunc(keys.Prefixes, func(prefix string) bool { return s.forDevices.runOf(prefix).numSpans() > 0 })
 }
 
+// hasEdit reports whether one of the keys has a span with isEdit.
+func (d *deviceSection) hasEdit(keys access.Keys) bool {
+	return slices.ContainsFunc(feed.PrefixesOf(keys), func(prefix string) bool {
+		r := d.runOf(prefix)
+		return slices.ContainsFunc(d.spans[r.from:r.to], func(s span) bool { return s.isEdit })
+	})
+}
+
 func (d *deviceSection) runOf(prefix string) run {
 	from, _ := slices.BinarySearchFunc(d.spans, prefix, func(s span, prefix string) int { return strings.Compare(s.key, prefix) })
 	to := from
@@ -105,15 +116,16 @@ func (d *deviceSection) runOf(prefix string) run {
 
 func (r run) numSpans() int { return r.to - r.from }
 
-// partsFor returns a section that has only the entries of the keys, and their number.
-func (s *section) partsFor(a feed.Access, fetchesLarge, getsPatches bool) (parts []part, changes uint64) {
+// partsFor returns a section that has only the entries of the keys, and their number. Entries are compressed for all
+// devices from a size of sharedFrom.
+func (s *section) partsFor(a feed.Access, fetchesLarge, getsPatches bool, sharedFrom int) (parts []part, changes uint64) {
 	whole, blocks, hasLarge := s.encoded, s.forDevices.blocks, s.forDevices.hasLarge
 	if getsPatches {
 		whole, blocks, hasLarge = s.patched, s.forDevices.patchedBlocks, s.forDevices.hasLargeUnpatched
 	}
 	usesReferences := fetchesLarge && hasLarge
 	if a.Read.All && !usesReferences {
-		if len(whole) < minSharedBytes {
+		if len(whole) < sharedFrom {
 			return []part{plainPart(whole)}, s.changes
 		}
 		return []part{{size: len(whole), blocks: blocks}}, s.changes
@@ -122,20 +134,22 @@ func (s *section) partsFor(a feed.Access, fetchesLarge, getsPatches bool) (parts
 	for _, prefix := range feed.PrefixesOf(a.Read) {
 		r := s.forDevices.runOf(prefix)
 		r.usesPatches, r.usesReferences = getsPatches, usesReferences
-		parts = s.appendRun(parts, r)
+		parts = s.appendRun(parts, r, sharedFrom)
 		changes += uint64(r.numSpans())
 	}
 	return append(parts, plainPart(feed.EndSection(nil, s.forDevices.token+suffixOf(a)))), changes
 }
 
 // appendRun appends the entries of a run, if possible as blocks that are compressed once for all devices.
-func (s *section) appendRun(parts []part, r run) []part {
+func (s *section) appendRun(parts []part, r run, sharedFrom int) []part {
 	size := 0
 	for i := r.from; i < r.to; i++ {
 		size += len(s.entryAt(i, r))
 	}
-	if blocks := s.sharedBlocks(r, size); blocks != nil {
-		return append(parts, part{size: size, blocks: blocks})
+	if size >= sharedFrom {
+		if blocks := s.sharedBlocks(r, size); blocks != nil {
+			return append(parts, part{size: size, blocks: blocks})
+		}
 	}
 	for i := r.from; i < r.to; i++ {
 		parts = append(parts, plainPart(s.entryAt(i, r)))
@@ -155,11 +169,8 @@ func (s *section) entryAt(i int, r run) []byte {
 	}
 }
 
-// sharedBlocks returns nil if a run of the given size is too small to share, or if there is no room for it.
+// sharedBlocks returns nil if there is no room for a run of the given size.
 func (s *section) sharedBlocks(r run, size int) func() []byte {
-	if size < minSharedBytes {
-		return nil
-	}
 	d := s.forDevices
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -18,6 +18,10 @@ type output struct {
 	sendsAncestors bool
 	// compresses is set for a device. hasChanges says that it has got live changes since the last flush.
 	compresses, hasChanges bool
+	// window is nil unless a device reads blocks of differences.
+	window *feed.Window
+	// hasEdits says that such a device has got a span with isEdit since the last flush.
+	hasEdits bool
 	// hidesAddresses is that of the Client.
 	hidesAddresses bool
 	// err is the sink's first error. Nothing is written after it.
@@ -82,5 +86,6 @@ func (o *output) flush() error {
 	o.publisher.buffers.Put(o.buffer)
 	o.buffer = nil
 	o.hasChanges = false
+	o.hasEdits = false
 	return o.err
 }

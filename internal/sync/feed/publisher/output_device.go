@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 
 	"github.com/kvnode/kvnode/internal/sync/feed"
+	"github.com/kvnode/kvnode/internal/users/access"
 )
 
 const (
@@ -12,6 +13,8 @@ const (
 	// minOwnBytes is the size from which the rest of a frame with changes is compressed for one device. That takes longer
 	// than sending it, and a thousand devices may get the same change.
 	minOwnBytes = 2 << 10
+	// maxEditBytes leaves room in a block of differences for the rest of the frame.
+	maxEditBytes = feed.WindowBytes - 256
 )
 
 // part is a piece of the sections of a device's frame. It has either plain or blocks.
@@ -29,6 +32,16 @@ func sizeOf(parts []part) (bytes int) {
 		bytes += p.size
 	}
 	return bytes
+}
+
+// prepareFor notes that some keys of a section are about to be written, and returns the size from which their entries are
+// compressed for all devices. Small edits take less as differences from what this device has got before.
+func (o *output) prepareFor(s *deviceSection, keys access.Keys) (sharedFrom int) {
+	if o.window == nil || !s.hasEdit(keys) {
+		return minSharedBytes
+	}
+	o.hasEdits = true
+	return maxEditBytes
 }
 
 // writeParts is write for a device's live frame.
@@ -57,6 +70,9 @@ func (o *output) writeBlocks(blocks []byte) error {
 type compressingWriter struct{ out *output }
 
 func (w compressingWriter) Write(p []byte) (n int, err error) {
+	if w.out.hasEdits && len(p) <= feed.WindowBytes {
+		return len(p), w.out.writeBlocks(w.out.window.AppendBlock(nil, p))
+	}
 	if w.out.hasChanges && len(p) < minOwnBytes {
 		return len(p), w.out.writeBlocks(feed.AppendStoredBlock(make([]byte, 0, len(p)+binary.MaxVarintLen16), p))
 	}

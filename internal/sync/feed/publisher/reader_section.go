@@ -105,7 +105,7 @@ func (d *sectionDraft) add(e *kv.Entry, hashes, source []byte, a audience) {
 		d.patches = append(d.patches, patchedEntry{at, patched})
 	}
 	if a.ofSpans > 0 {
-		d.spans = append(d.spans, spanOf(e.Key, at, reference, patched))
+		d.spans = append(d.spans, spanOf(e, at, reference, patched))
 	}
 }
 
