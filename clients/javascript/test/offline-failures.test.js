@@ -157,18 +157,6 @@ test("a table that has become strong stops no other", LIMIT, async (t) => {
   await assert.rejects(store.table("changed").get("k"), { code: "unsupported" });
 });
 
-test("a login that fetch adds is checked before each push", LIMIT, async (t) => {
-  const remote = await client.table("session").create(DOCUMENTS), browser = new Browser([node]);
-  let name = "anna";
-  browser.intercept = (path, send) => path === "/v1/whoami" ? Response.json({ name }) : send();
-  const store = await openTab(t, browser, "session");
-  await store.sync();
-  name = "ben";
-  await store.table("session").put("k", {});
-  await until(() => store.status().error?.code === "other_user" || store.status().pending.length === 0);
-  assert.equal(await remote.count(), 0);
-});
-
 test("a copy that only another page lists is kept from a new cluster", LIMIT, async (t) => {
   await (await client.table("full").create(DOCUMENTS)).put("k", {});
   const fresh = await new Node("a").start(), browser = new Browser([node]);

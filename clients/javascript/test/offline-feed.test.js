@@ -21,12 +21,15 @@ const refusal = (status) => new KvnodeError("unreachable", "refused", { status }
 /** Returns the chunks of a feed and its error's status, after 20 seconds of simulated time. */
 async function read(t, stream) {
   t.mock.timers.enable({ apis: ["setTimeout"] });
-  const got = [];
+  const got = [], controller = new AbortController();
   (async () => {
-    for await (const chunk of openFeed({ login: () => ({}), stream }, new Uint8Array(), t.signal)) got.push(chunk);
+    for await (const chunk of openFeed({ stream }, { login: {} }, controller.signal)) got.push(chunk);
   })().catch(({ status }) => got.push(status));
   for (let i = 0; i < 40; i++) t.mock.timers.tick(await setImmediate(500));
-  return got;
+  const result = [...got];
+  controller.abort(); // a timer that is cleared during the next test would remove one of that test's
+  await setImmediate();
+  return result;
 }
 
 for (const [latency, expected] of [[5000, "frame"], [3_600_000, 502]]) {

@@ -21,7 +21,11 @@ test("requests are encoded as in Go", async () => {
   const copies = [{ table: "t", id: 1n << 63n, token: "w1", mustCompare: true }];
   assert.equal(hex(feed.encodeRequest("browser", ["s", "t"], copies)), golden.get("request"));
   const narrowed = [{ table: "s", id: 1n, token: "w1" }, { table: "t", id: 2n, token: "w2", keys: [""] }];
-  assert.equal(hex(feed.encodeRequest("", ["s", "t"], narrowed, ["a/", "\xc3\xa9/"])), golden.get("prefixes"));
+  const request = feed.encodeRequest("", ["s", "t"], narrowed, ["a/", "\xc3\xa9/"]);
+  assert.equal(hex(request), golden.get("prefixes"));
+  const report = { device: "", writes: 0, blocked: 0, bytes: 0, maxBytes: 0, ageMs: 0 };
+  const sync = feed.encodeSync({ id: 1, isUrgent: true, deliveries: [], report }), sums = [[], [(1n << 64n) - 2n, 0n]];
+  assert.equal(hex(feed.encodeOpening(request, { user: "anna", sync, sums })), golden.get("opening"));
   assert.equal(hex(feed.encodeSync({
     id: 5, isUrgent: true, deliveries: [{ table: "t", tableID: 2n, key: "\xff", context: "ctx" }],
     report: { device: "0a1b", writes: 3, blocked: 1, bytes: 700, maxBytes: 1 << 28, ageMs: 3_600_000 },

@@ -227,8 +227,9 @@ scenario("large values pass a link that cuts every response, and small edits of 
 
 scenario("a return after a long absence costs what has changed", async ({ remote, browser, store, table, reconnect }) => {
   const documents = (seed) => Array.from({ length: 2000 }, (_, i) => [`card/${i}`, { lane: i % 5, text: noise(60, `${seed}/${i}`).join("") }]);
-  // The flag before the request's last three bytes asks for a comparison, as a token that is too old would cause.
-  browser.intercept = (path, send, { body }) => send(path === "/v1/feed" && { body: body.with(-4, 1) });
+  // The flag before the last three bytes of the request within the opening asks for a comparison, as an old token would.
+  const withComparison = (body) => body.with(2 + body[1] - 4, 1);
+  browser.intercept = (path, send, { body }) => send(path === "/v1/feed" && { body: withComparison(body) });
   const cost = async (change) => {
     browser.goOffline();
     await until(() => !store.status().connected);

@@ -28,6 +28,9 @@ issuers:
 - {name: app, issuer: 'urn:app', audience: kvnode, keys: %q, write: ['bench:user/{sub}/', 'bench:team/{teams}/'], limits: {requests_per_second: 1000, cpu_percent: 1000}}
 `
 
+// maxOfferedRows is the size up to which a browser sends the sums of its copy with its request.
+const maxOfferedRows = 16 << 10
+
 type kvnodeApp struct {
 	site               *site
 	addr, route, users string
@@ -127,7 +130,8 @@ type rowHash struct {
 	hash   uint64
 }
 
-// syncState decides when a browser sends a sync: at the start, and after the sections Compare and Synced.
+// syncState decides when a browser sends a sync after that of its request: when it is asked for sums, and after the section
+// Synced if none is outstanding.
 type syncState struct {
 	sent, answered uint64
 	isDue          bool
@@ -137,8 +141,20 @@ type syncState struct {
 
 func (b *kvnodeBrowser) open(ctx context.Context) (io.ReadCloser, error) {
 	request := feed.Request{IsDevice: true, Tables: feed.Selection{table}, Copies: b.copies}
-	header := http.Header{"Replica-Ancestors": {"true"}, "Replica-Fetches": {"true"}, "Replica-Patches": {"true"}}
+	request.Opening = &feed.Opening{Report: feed.Report{Pending: &kv.PendingSummary{}}}
+	if len(b.hashes) <= maxOfferedRows {
+		request.Opening.Sums = map[string][]uint64{table: b.sums(feed.BucketsFor(len(b.hashes)))}
+	}
+	header := http.Header{"Replica-Ancestors": {"true"}, "Replica-Fetches": {"true"}, "Replica-Patches": {"true"}, "Replica-Differences": {"true"}}
 	return b.link.open(ctx, http.MethodPost, "/v1/feed", header, request.Encode())
+}
+
+func (b *kvnodeBrowser) sums(buckets int) []uint64 {
+	sums := make([]uint64, buckets)
+	for _, r := range b.hashes {
+		sums[r.bucket*buckets/feed.MaxBuckets] += r.hash
+	}
+	return sums
 }
 
 func (b *kvnodeBrowser) visit(ctx context.Context) error {
@@ -162,7 +178,7 @@ func nextFrame(frames *feed.Decoder) (feed.Frame, error) {
 func (b *kvnodeBrowser) catchUp(ctx context.Context, frames *feed.Decoder) error {
 	f, err := nextFrame(frames)
 	b.feedID = f.Feed
-	for s := (syncState{isDue: true}); err == nil; f, err = nextFrame(frames) {
+	for s := (syncState{sent: feed.OpeningSync}); err == nil; f, err = nextFrame(frames) {
 		for i := range f.Sections {
 			b.apply(&f.Sections[i], &s)
 		}
@@ -188,12 +204,13 @@ func (b *kvnodeBrowser) apply(section *feed.Section, s *syncState) {
 	case feed.Begin:
 		b.copies = []feed.Copy{{Table: table, ID: section.ID, Token: section.Token, MustCompare: true}}
 	case feed.Compare:
-		s.isDue, s.sums = true, feed.NewSums(section)
-		for _, r := range b.hashes {
-			s.sums.Buckets[r.bucket*section.Buckets/feed.MaxBuckets] += r.hash
+		if section.Comparison != feed.OfferedComparison {
+			s.isDue = true
+			s.sums = &feed.Sums{Table: table, Comparison: section.Comparison, Buckets: b.sums(section.Buckets)}
 		}
 	case feed.Synced:
-		s.isDue, s.isSynced = true, true
+		s.isSynced = true
+		s.isDue = s.answered == s.sent
 	}
 	for i := range section.Entries {
 		b.store(&section.Entries[i])

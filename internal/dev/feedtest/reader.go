@@ -31,6 +31,9 @@ func NewReader(tb testing.TB, from io.Reader, send func(id string, s feed.Sync) 
 	tb.Helper()
 	r := &Reader{tb: tb, decoder: feed.NewDecoder(from), send: send}
 	r.First, r.Frames = r.Next(), nil
+	if slices.ContainsFunc(r.First.Sections, func(s feed.Section) bool { return s.Kind == feed.Identity }) {
+		r.lastSync = feed.OpeningSync
+	}
 	return r
 }
 
@@ -66,6 +69,12 @@ func (r *Reader) SyncWith(s feed.Sync) (lines []string) {
 	r.lastSync++
 	s.ID = r.lastSync
 	require.NoError(r.tb, r.send(r.First.Feed, s))
+	return r.UntilAnswer()
+}
+
+// UntilAnswer returns the lines up to the answer to the last sync.
+func (r *Reader) UntilAnswer() (lines []string) {
+	r.tb.Helper()
 	for {
 		f := r.Next()
 		require.Nil(r.tb, f.Refusal, "after %q", lines)

@@ -2,6 +2,7 @@ package httpserver
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -52,27 +53,41 @@ func (s *Server) feed(w *responseWriter, r *http.Request) error {
 	_ = w.controller.SetReadDeadline(time.Time{})
 	req, err := feed.DecodeRequest(body)
 	w.releaseReserved()
-	if err == nil && isOlderReplica(r, req) {
+	if err != nil {
+		return fromFeed(err)
+	}
+	if isOlderReplica(r, req) {
 		return errOlderReplica
 	}
-	if err == nil {
-		req.PausesSpaces = r.Header.Get(httpwire.HeaderReplicaPauses) == "true"
-		req.FollowsReports = r.Header.Get(httpwire.HeaderReplicaReports) == "true"
-		req.FetchesLarge = r.Header.Get(httpwire.HeaderReplicaFetches) == "true"
-		req.ReadsPatches = r.Header.Get(httpwire.HeaderReplicaPatches) == "true"
-		req.ReadsDifferences = r.Header.Get(httpwire.HeaderReplicaDifferences) == "true"
-		if r.Header.Get(httpwire.HeaderReplicaHashes) == "true" {
-			req = feed.WithSiblingHashes(req)
+	req = withFeedOptions(req, r.Header)
+	if req.Opening != nil {
+		// The feed checks the login after this, so a token that has just expired never seems to grant nothing.
+		identity, err := json.Marshal(IdentityOf(w.user))
+		if err != nil {
+			return err
 		}
-		if req.IsDevice {
-			w.timeout = deviceWriteTimeout
-		}
-		if req.IsDevice && r.Header.Get(httpwire.HeaderReplicaPolls) == "true" {
-			return s.openPolledFeed(w, r, req)
-		}
-		err = w.store().Feed(r.Context(), req, feedSink{w, r.ProtoMajor == 1})
+		req.Opening.Identity = string(identity)
 	}
-	return fromFeed(err)
+	if req.IsDevice {
+		w.timeout = deviceWriteTimeout
+	}
+	if req.IsDevice && r.Header.Get(httpwire.HeaderReplicaPolls) == "true" {
+		return s.openPolledFeed(w, r, req)
+	}
+	return fromFeed(w.store().Feed(r.Context(), req, feedSink{w, r.ProtoMajor == 1}))
+}
+
+// withFeedOptions returns a request with the options that travel as headers.
+func withFeedOptions(req feed.Request, h http.Header) feed.Request {
+	req.PausesSpaces = h.Get(httpwire.HeaderReplicaPauses) == "true"
+	req.FollowsReports = h.Get(httpwire.HeaderReplicaReports) == "true"
+	req.FetchesLarge = h.Get(httpwire.HeaderReplicaFetches) == "true"
+	req.ReadsPatches = h.Get(httpwire.HeaderReplicaPatches) == "true"
+	req.ReadsDifferences = h.Get(httpwire.HeaderReplicaDifferences) == "true"
+	if h.Get(httpwire.HeaderReplicaHashes) == "true" {
+		return feed.WithSiblingHashes(req)
+	}
+	return req
 }
 
 // isOlderReplica reports whether a replica or device lacks the header which says that it can decode today's frames.

@@ -129,7 +129,8 @@ func (o origins) applyCORS(w http.ResponseWriter, r *http.Request) (isAnswered b
 	}
 	h.Set("Access-Control-Allow-Methods", "*")
 	h.Set("Access-Control-Allow-Headers", "Authorization, *")
-	h.Set("Access-Control-Max-Age", "600")
+	// A preflight costs a page that returns a round trip. A cached one grants nothing, since each request is checked.
+	h.Set("Access-Control-Max-Age", "86400")
 	w.WriteHeader(http.StatusNoContent)
 	return true
 }

@@ -35,6 +35,12 @@ func TestMessagesOfABrowserMatchTheGoldenFile(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, withPrefixes, decoded)
 	add("prefixes", withPrefixes.Encode())
+	opening := withPrefixes
+	opening.Opening = &feed.Opening{User: "anna", Report: feed.Report{Pending: &kv.PendingSummary{}}, Sums: map[string][]uint64{"t": {1<<64 - 2, 0}}}
+	decoded, err = feed.DecodeRequest(opening.Encode())
+	require.NoError(t, err)
+	require.Equal(t, opening, decoded)
+	add("opening", opening.Encode())
 	add("sync", feed.Sync{
 		ID: 5, IsUrgent: true, Deliveries: []push.Delivery{{Table: "t", TableID: 2, Key: "\xff", Context: "ctx"}},
 		Report: feed.Report{DeviceID: "0a1b", Pending: &kv.PendingSummary{Writes: 3, Blocked: 1, Bytes: 700, MaxBytes: 1 << 28, Age: time.Hour}},

@@ -18,6 +18,8 @@ const (
 	DeviceVersion = 2
 	// PrefixesVersion is that of a device's request with Request.Followed.
 	PrefixesVersion = 3
+	// OpeningVersion is that of a device's request with Request.Opening.
+	OpeningVersion = 4
 )
 
 // Errors of decoding.

@@ -158,7 +158,7 @@ func TestTruncatedMessagesAreRefused(t *testing.T) {
 func TestAnotherVersionIsRefusedAsSuch(t *testing.T) {
 	all := goldenMessages()
 	all["first"][4]++
-	all["request"][0] = feed.PrefixesVersion + 1
+	all["request"][0] = feed.OpeningVersion + 1
 	_, err := decodeFrame(all["first"])
 	require.ErrorIs(t, err, feed.ErrVersion)
 	_, err = feed.DecodeRequest(all["request"])

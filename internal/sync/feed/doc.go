@@ -122,6 +122,16 @@
 // adds all entries of the new ones to that catch-up.
 //
 //  14. At Resume, the device removes the keys outside Access.Read from its private copy.
+//
+// # Returning in one request
+//
+// A request with an [Opening] includes the first sync, and may offer the sums of its copies. The first frame then has
+// an [Identity] section, which the device checks before it uses anything else. The core answers that sync, and any with
+// sums, after the catch-ups, unless one needs sums or takes long. These rules apply:
+//
+//  15. In such a feed, any answer that follows Synced completes rule 2. The device sends a new sync only if none is outstanding.
+//  16. A Compare section with the ID [OfferedComparison] uses the offered sums, and does not wait. The private copy
+//     starts as a clone of the published one. A device offers no sums for a table with an interrupted catch-up.
 package feed
 
 // Design decisions.
@@ -156,7 +166,8 @@ package feed
 // Each user has other keys and another number of buckets, and the sum of a conflict needs its handler. Rejected: a
 // token that resumes after any time, because no core knows which keys were deleted before its log begins.
 //
-// Why does a device send its sums in a sync, and not when it connects?
+// Why does a device not always send its sums when it connects?
 //
-// They take up to 2 MiB for each table, and are needed only if the token fails, which the core alone knows.
-// Reconnecting with them would cost a slow link several more round trips, and interrupt the other tables.
+// They take up to 2 MiB for each table, and are needed only if the token fails, which the core alone knows. So a browser
+// offers them only after a long absence, and for small copies. Reconnecting with them would cost a slow link several more
+// round trips than a sync, and interrupt the other tables.

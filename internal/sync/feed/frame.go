@@ -160,6 +160,8 @@ const (
 	// Reports has no table. Its token is the digest of the reports of overlaps that the device's person is shown, and is
 	// sent with the first answer and when it changes. Only a browser asks for it.
 	Reports
+	// Identity has no table, and is in the first frame if the request had an Opening. Its token describes the login, in JSON.
+	Identity
 )
 
 // RefusalError says why a core ends a feed.

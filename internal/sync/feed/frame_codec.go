@@ -188,7 +188,8 @@ func (p *parser) core() Core {
 
 func (p *parser) section() Section {
 	s := Section{Kind: Kind(p.Byte()), Table: p.Text()}
-	p.Need(s.Kind >= Live && s.Kind <= Delivered && isName(s.Table))
+	isOfTable := s.Kind >= Live && s.Kind <= Delivered
+	p.Need(isOfTable && isName(s.Table) || s.Kind == Identity && s.Table == "")
 	switch {
 	case s.Kind == Compare:
 		s.Comparison, s.Buckets = p.Number(), int(p.UpTo(MaxBuckets))

@@ -54,6 +54,8 @@ type Request struct {
 	IsPolled bool
 	// Followed, unless it is nil, narrows a device's feed to these keys.
 	Followed *access.Keys
+	// Opening, unless it is nil, saves a device round trips. A core of version 0.4.0 refuses it with ErrVersion.
+	Opening *Opening
 
 	wantsSiblingHashes bool
 }
@@ -176,11 +178,14 @@ func (r Request) Encode() []byte {
 		return b
 	})
 	b = appendTime(r.Strong.append(b), r.Started)
-	if r.Followed == nil {
-		return b
+	if r.Followed != nil {
+		b[0] = PrefixesVersion
+		b = r.appendPrefixes(b)
 	}
-	b[0] = PrefixesVersion
-	return r.appendPrefixes(b)
+	if r.Opening != nil {
+		return r.Opening.encode(b, r.Copies)
+	}
+	return b
 }
 
 func startMessage(isOfDevice bool) []byte {
@@ -192,6 +197,13 @@ func startMessage(isOfDevice bool) []byte {
 
 // DecodeRequest decodes and validates a request. Errors: ErrMalformed, ErrVersion.
 func DecodeRequest(b []byte) (Request, error) {
+	if len(b) > 0 && b[0] >= OpeningVersion {
+		return decodeOpening(b)
+	}
+	return decodeRequest(b)
+}
+
+func decodeRequest(b []byte) (Request, error) {
 	p := newParser(b, MaxRequestBytes, PrefixesVersion)
 	r := Request{Replica: p.Text(), Tables: parseList(p, p.Text), IsDevice: p.isOfDevice}
 	r.Copies = parseList(p, func() Copy {

@@ -4,7 +4,7 @@ import { UnavailableError } from "../errors.js";
 import { onAbort } from "../wait.js";
 import { isStorageFull } from "./database.js";
 import { Downloads } from "./downloads.js";
-import { COMPARE, encodeRequest, encodeSync, readBlocks, readFrames } from "./feed-codec.js";
+import { COMPARE, encodeOpening, encodeRequest, encodeSync, readBlocks, readFrames } from "./feed-codec.js";
 import { Follower, REOPEN } from "./follower.js";
 import { setAside } from "./lost.js";
 import { openFeed } from "./open-feed.js";
@@ -13,6 +13,7 @@ import { showRetained } from "./queue/retained.js";
 import { areSame, wouldDrop } from "./prefixes.js";
 import { asKvnodeError, MIN_BYTES_PER_MS, SILENCE_MS, silentError, within } from "./remote.js";
 import { now, pauseAfter, serial } from "./tasks.js";
+import { need } from "./wire.js";
 
 /** @import { Step } from "./database.js" */
 /** @import { Delivery, Frame } from "./feed-codec.js" */
@@ -28,6 +29,11 @@ const MIN_ASK_DELAY_MS = 250;
 /** How long after a push the next sync is sent, if the node confirms writes without one. */
 const EXPECTED_WITHIN_MS = 1000;
 const MAX_NOTED_ROWS = 1024;
+/**
+ * After these statuses, a feed is requested without an opening. A node of 0.4.0 refuses one with 400. A 403 may be for
+ * another user than the database's, which only whoami then shows.
+ */
+const REFUSALS_OF_OPENING = [400, 403];
 
 /** Connection is a feed. Call `run` once. */
 export class Connection {
@@ -41,6 +47,8 @@ export class Connection {
   #leader;
   #follower;
   #prefixes;
+  /** @type {{token?: string}} That of the request. */
+  #login = {};
   #controller = new AbortController();
   signal = this.#controller.signal;
   #inTurn = serial();
@@ -163,7 +171,17 @@ export class Connection {
     const { remote, database } = this.#leader;
     const name = `browser-${database.meta.issuer.slice(0, 8)}`, copies = this.#follower.copies(tables);
     const prefixes = this.#prefixes ?? (copies.some(({ keys }) => keys) ? [""] : undefined);
-    yield* openFeed(remote, encodeRequest(name, tables, copies, prefixes), this.signal);
+    const request = encodeRequest(name, tables, copies, prefixes);
+    this.#login = await remote.uncheckedLogin(this.signal);
+    const sync = this.#encodeSync(this.#follower.openingSync(), now(), true);
+    const body = encodeOpening(request, { user: database.meta.user, sync, sums: copies.map(({ sums }) => sums) });
+    try {
+      return yield* openFeed(remote, { body, login: this.#login }, this.signal);
+    } catch (error) {
+      if (this.feed || !REFUSALS_OF_OPENING.includes(asKvnodeError(error).status)) throw error;
+    }
+    this.#follower.withdrawOpening();
+    yield* openFeed(remote, { body: request, login: await remote.login("/v1/feed", this.signal) }, this.signal);
   }
 
   /** @param {string[]} tables */
@@ -172,6 +190,10 @@ export class Connection {
     const next = () => chunks.next().finally(() => { this.#heardAt = now().elapsed; });
     for await (const frame of readFrames(readBlocks({ next }))) {
       const askedAt = this.#syncedAt.wall;
+      if (this.#follower.hasOpening && !this.feed) {
+        need(frame.identity);
+        await this.#leader.remote.check(this.#login, frame.identity);
+      }
       if (frame.answered <= this.#follower.answered) frame.answered = 0; // a repeated sync may be answered twice
       await this.#inTurn(async () => this.#store(await this.#follower.receive(frame), frame));
       this.#heardAt = now().elapsed; // on a slow device, the frames of one chunk may take long to store
@@ -316,12 +338,22 @@ export class Connection {
         this.#askAgainAt = time.elapsed + this.#askDelay;
       }
       for (const { context } of sync.deliveries) this.#named.add(context);
-      [this.#round, this.#syncedAt] = [queue.header.round, time];
-      this.#device = queue.header.device ?? "";
-      const body = encodeSync({ ...sync, isUrgent, report: queue.report(time) });
+      const body = this.#encodeSync(sync, time, isUrgent);
       await this.#postSync(body);
       allowedAt = now().elapsed + body.length / MIN_BYTES_PER_MS;
     }
+  }
+
+  /**
+   * Returns a sync that is about to be sent, and notes what its answer will cover.
+   * @type {(sync: ReturnType<Follower["nextSync"]>, time: Time, isUrgent: boolean) => Uint8Array}
+   */
+  #encodeSync(sync, time, isUrgent) {
+    const { queue } = this.#leader.database;
+    this.#round = queue.header.round;
+    this.#syncedAt = time;
+    this.#device = queue.header.device ?? "";
+    return encodeSync({ ...sync, isUrgent, report: queue.report(time) });
   }
 
   /**

@@ -51,14 +51,16 @@ import { hashOfValue, xxh3 } from "./xxh3.js";
 
 export const LIVE = 1, BEGIN = 2, RESUME = 3, FULL_COPY = 4, CATCH_UP = 5, SYNCED = 6, ALTER = 7, ABSENT = 8;
 export const FORBIDDEN = 9, LOCAL = 10, FORWARDED = 11, COMPARE = 12, BUCKET = 13, DELIVERY = 14;
-const REPORTS = 15;
+const REPORTS = 15, IDENTITY = 16;
+/** The ID of a comparison that uses the sums which the request has offered. */
+export const OFFERED_COMPARISON = 0n;
 
 /** A response has at most this much of one large entry. */
 export const MAX_PART_BYTES = 512 << 10;
 
 const DELETED = 1, STORED = 2, OVERLAPS = 3, REFERENCE = 4, PATCHED = 5, HASHES = 6;
 const PATCHED_VALUE = 1, SAME_VALUE = 2;
-const FRAME_VERSION = 1, DEVICE_VERSION = 2, PREFIXES_VERSION = 3;
+const FRAME_VERSION = 1, DEVICE_VERSION = 2, PREFIXES_VERSION = 3, OPENING_VERSION = 4;
 const MAX_BLOCK_BYTES = 64 << 10, MAX_FRAME_BYTES = 128 << 20;
 const LENGTH_BYTES = 4, ACTOR_BYTES = 16, DIGEST_BYTES = 32;
 const XXH3 = 2;
@@ -84,6 +86,17 @@ export function encodeRequest(name, tables, copies, prefixes) {
     out.flags(keys);
     if (keys) out.list(keys, (prefix) => out.text(keyBytes(prefix)));
   }
+  return out.finish();
+}
+
+/**
+ * Adds the first sync to a request.
+ * @param {Uint8Array} request
+ * @param {{user?: string, sync: Uint8Array, sums: bigint[][]}} opening It has sums, or an empty list, for each copy.
+ */
+export function encodeOpening(request, { user = "", sync, sums }) {
+  const out = new Writer().number(OPENING_VERSION).text(request).text(user).text(sync);
+  for (const buckets of sums) out.list(buckets, (sum) => out.fixed(sum));
   return out.finish();
 }
 
@@ -232,7 +245,8 @@ function decodeFrame(from) {
   const sections = [];
   while (from.peek() !== undefined) sections.push(decodeSection(from));
   const reports = sections.at(-1)?.kind === REPORTS ? sections.pop()?.token : undefined;
-  return { feed, time, answered, acceptsPatches, cluster, refusal, confirmed, sections, reports };
+  const identity = sections.at(-1)?.kind === IDENTITY ? sections.pop()?.token : undefined;
+  return { feed, time, answered, acceptsPatches, cluster, refusal, confirmed, sections, reports, identity };
 }
 
 /**
@@ -256,7 +270,7 @@ function decodeCluster(from, hasLineage) {
  */
 function decodeSection(from) {
   const kind = from.byte(), table = from.text();
-  need(kind >= LIVE && kind <= REPORTS);
+  need(kind >= LIVE && kind <= IDENTITY);
   const announces = [BEGIN, ALTER, LOCAL, FORWARDED].includes(kind);
   const id = announces || kind === COMPARE ? from.id() : 0n;
   const announcement = announces ? JSON.parse(from.text()) : {};

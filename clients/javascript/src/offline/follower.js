@@ -6,19 +6,21 @@
 
 import { KvnodeError } from "../errors.js";
 import {
-  ABSENT, ALTER, BEGIN, BUCKET, bucketOf, CATCH_UP, COMPARE, DELIVERY, expand, FORBIDDEN, FULL_COPY, LIVE,
-  MAX_PART_BYTES, RESUME, sumOf, SYNCED,
+  ABSENT, ALTER, BEGIN, BUCKET, CATCH_UP, COMPARE, DELIVERY, expand, FORBIDDEN, FULL_COPY, LIVE,
+  MAX_PART_BYTES, OFFERED_COMPARISON, RESUME, sumOf, SYNCED,
 } from "./feed-codec.js";
 import { updateHeldDeletes } from "./held-deletes.js";
 import { checkCluster } from "./lineage.js";
 import { areSame } from "./prefixes.js";
 import { addPausedSpaces, addsSpace, canContinue, followedBy, isPaused } from "./space-copy.js";
+import { sumBuckets } from "./sums.js";
 import { timeSlices } from "./tasks.js";
 import { need, toKey } from "./wire.js";
 
 /** @import { Cluster, Delivery, Frame, Item, Reference, Row, Section, Sums } from "./feed-codec.js" */
 /** @import { Limits } from "./handler-limits.js" */
 /** @import { Held } from "./lineage.js" */
+/** @import { Offers } from "./sums.js" */
 /** @import { Key } from "./wire.js" */
 
 /**
@@ -48,6 +50,7 @@ import { need, toKey } from "./wire.js";
  * @property {Cluster} [cluster]
  * @property {Key[]} [prefixes] Those that this feed follows.
  * @property {Map<string, Held>} held
+ * @property {Offers} [offers]
  * @property {(table: string, key: Key) => Promise<Row | undefined>} row
  * @property {(table: string, prefix?: Key) => Promise<Row[]>} rows
  * @property {(table: string, keys: Key[]) => Promise<number[]>} sizes Those of the values, or 0.
@@ -82,7 +85,7 @@ export class Draft {
   compared = new Map();
   /** @type {Key[][]} */
   buckets = [];
-  /** The first sync after the catch-up. */
+  /** The first sync whose answer covers the catch-up. */
   sync = 0;
   bytes = 0;
   /** @type {Unfinished["unsaved"]} */
@@ -126,6 +129,8 @@ export class Follower {
   sent = 0;
   answered = 0;
   wantsSync = true;
+  /** The request has included the first sync. Each answer then covers the catch-ups that precede it. */
+  hasOpening = false;
 
   #stored;
   #unfinished;
@@ -160,7 +165,8 @@ export class Follower {
       const mustCompare = Boolean(this.#unfinished.get(table)?.rows.size);
       const mayHaveJoined = copy.spaces !== undefined && !copy.spacesPaused;
       const keys = mayHaveJoined || !areSame(copy.followed, this.#stored.prefixes) ? copy.read : undefined;
-      return { table, id: copy.id, token: copy.token, mustCompare, keys };
+      const offer = mustCompare ? undefined : this.#stored.offers?.get(table);
+      return { table, id: copy.id, token: copy.token, mustCompare, keys, sums: offer?.sums ?? [] };
     });
   }
 
@@ -197,6 +203,19 @@ export class Follower {
     return { id: ++this.sent, isCaughtUp: this.isCurrent, deliveries: this.#named, sums };
   }
 
+  /** Returns the sync to include in the request. */
+  openingSync() {
+    this.hasOpening = true;
+    return this.nextSync([]);
+  }
+
+  /** Must be called if the node has refused that request. */
+  withdrawOpening() {
+    this.hasOpening = false;
+    this.sent = 0;
+    this.wantsSync = true;
+  }
+
   /**
    * @param {Frame} frame
    * @returns {Promise<Update>}
@@ -216,7 +235,7 @@ export class Follower {
       if (kind >= ABSENT && kind < COMPARE) {
         const refusal = { [ABSENT]: "no_table", [FORBIDDEN]: "forbidden" }[kind] ?? "unsupported";
         refused.push({ table, refusal, isNew: true, rows: new Map() });
-        for (const map of [this.drafts, this.#unfinished, this.#stored.tables]) map.delete(table);
+        for (const map of [this.drafts, this.#unfinished, this.#stored.tables, this.#stored.offers]) map?.delete(table);
       } else await this.#applySection(section);
     }
     if (answered) await this.#applyAnswer(answered);
@@ -248,7 +267,7 @@ export class Follower {
     else if ([RESUME, FULL_COPY, COMPARE].includes(kind)) await this.#beginCatchUp(draft, section);
     else need(draft.phase === CATCHING_UP && [BUCKET, CATCH_UP, SYNCED].includes(kind));
 
-    if (kind === SYNCED) [draft.phase, draft.sync, this.wantsSync] = [CAUGHT_UP, this.sent + 1, true];
+    if (kind === SYNCED) this.#endCatchUp(draft);
     if (kind === BUCKET) await this.#emptyBucket(draft, section.bucket);
     for (let item of items) {
       await this.#yieldToPage();
@@ -258,6 +277,14 @@ export class Follower {
       if (kind === LIVE && draft.phase < FOLLOWED) draft.buffered.set(key, item);
       else await this.#apply(draft, item);
     }
+  }
+
+  /** @param {Draft} draft */
+  #endCatchUp(draft) {
+    const isCoveredByNextAnswer = this.hasOpening && this.sent > this.answered;
+    draft.phase = CAUGHT_UP;
+    draft.sync = isCoveredByNextAnswer ? this.sent : this.sent + 1;
+    this.wantsSync ||= !isCoveredByNextAnswer;
   }
 
   /** @param {Section} section */
@@ -291,8 +318,9 @@ export class Follower {
   async #beginCatchUp(draft, { kind, table, id, bucket: numBuckets }) {
     const { copy } = this.#stored.tables.get(table) ?? {}, unfinished = this.#unfinished.get(table);
     need(draft.phase === ANNOUNCED && (kind !== RESUME || copy?.id === draft.copy.id));
+    const isOffered = kind === COMPARE && id === OFFERED_COMPARISON, needsSums = kind === COMPARE && !isOffered;
     let awaited = draft.copy.awaited;
-    if (kind === COMPARE && unfinished && canContinue(draft.copy, unfinished)) {
+    if (needsSums && unfinished && canContinue(draft.copy, unfinished)) {
       [draft.rows, draft.isNew, draft.bytes, awaited] = [unfinished.rows, unfinished.isNew, unfinished.bytes, unfinished.copy.awaited];
       draft.unsaved = unfinished.unsaved;
     } else if (kind !== FULL_COPY && copy?.id === draft.copy.id) [draft.isNew, awaited] = [false, copy.awaited];
@@ -302,7 +330,16 @@ export class Follower {
     draft.phase = CATCHING_UP;
     this.#unfinished.set(table, draft);
     await this.#dropOtherKeys(draft);
-    if (kind === COMPARE) await this.#sumBuckets(draft, id, numBuckets);
+    if (isOffered) this.#useOffer(draft, numBuckets);
+    if (needsSums) await this.#sumBuckets(draft, id, numBuckets);
+  }
+
+  /** @type {(draft: Draft, numBuckets: number) => void} */
+  #useOffer(draft, numBuckets) {
+    const offer = this.#stored.offers?.get(draft.table);
+    need(offer?.sums.length === numBuckets && !draft.isNew);
+    draft.compared = offer.rows;
+    draft.buckets = offer.keys;
   }
 
   /** @type {(draft: Draft, id: Section["id"], numBuckets: number) => Promise<void>} */
@@ -310,17 +347,9 @@ export class Follower {
     const { table } = draft;
     const stored = draft.isNew ? [] : await this.#stored.rows(table);
     draft.compared = new Map([...stored.map((row) => /** @type {const} */ ([row.key, row])), ...draft.rows]);
-    const buckets = Array(numBuckets).fill(0n);
-    draft.buckets = Array(numBuckets);
-    for (const key of new Set([...draft.compared.keys(), ...draft.copy.awaited.keys()])) {
-      const row = draft.compared.get(key), sum = draft.copy.awaited.get(key)?.sum ?? (row && sumOf(row));
-      await this.#yieldToPage();
-      if (sum === undefined || isPaused(draft.copy, key)) continue;
-      const bucket = bucketOf(key, numBuckets);
-      buckets[bucket] = BigInt.asUintN(64, buckets[bucket] + sum);
-      (draft.buckets[bucket] ??= []).push(key);
-    }
-    this.#sums = { table, comparison: id, buckets };
+    const { sums, keys } = await sumBuckets(draft.copy, draft.compared, numBuckets);
+    draft.buckets = keys;
+    this.#sums = { table, comparison: id, buckets: sums };
     this.wantsSync = true;
   }
 
@@ -390,6 +419,7 @@ export class Follower {
       if (prefixes) copy.followed = followedBy(prefixes, copy, this.#stored.tables.get(table)?.copy);
       Object.assign(draft, { isNew: false, isChanged: false, rows: new Map(), bytes: 0, unsaved: undefined });
       this.#unfinished.delete(table);
+      this.#stored.offers?.delete(table);
       this.#stored.tables.set(table, { copy });
       return { table, copy, isNew, rows, unsaved };
     });

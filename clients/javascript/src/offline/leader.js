@@ -14,12 +14,13 @@ import { areSame, spanOf } from "./prefixes.js";
 import { Pusher } from "./pusher.js";
 import { asKvnodeError, Remote } from "./remote.js";
 import { runSpaceList } from "./space-list.js";
+import { Offers } from "./sums.js";
 import { now, pauseAfter, Wakeup } from "./tasks.js";
 import { Uploader } from "./uploader.js";
 import { idOf } from "./wire.js";
 
 /** @import { Fetched } from "./downloads.js" */
-/** @import { Database, Step } from "./database.js" */
+/** @import { Database, Meta, Step } from "./database.js" */
 /** @import { Unfinished } from "./follower.js" */
 /** @import { Handler } from "./handler.js" */
 /** @import { Identity } from "./identity.js" */
@@ -36,6 +37,11 @@ const STABLE_MS = 5000;
 const BRIEF_MS = 1000;
 /** The copy of a table is deleted if no tab has listed it for this long. */
 const MAX_UNLISTED_MS = 30 * 86_400_000;
+
+/** @param {Meta} meta */
+function lastConnectedAt({ listedAt }) {
+  return Math.max(...listedAt?.values() ?? []);
+}
 
 /** Leader is one term of a leading tab. */
 export class Leader {
@@ -56,6 +62,7 @@ export class Leader {
   signal = this.#controller.signal;
   #wanted;
   #uploader;
+  #offers = new Offers(this);
   /** @type {Map<string, UncopyableError>} The next term tries these tables again. */
   #uncopyable = new Map();
   #onLink;
@@ -131,8 +138,10 @@ export class Leader {
     });
     const selected = this.tables.filter((table) => !this.#uncopyable.has(table));
     if (selected.length === 0) throw new KvnodeError("unsupported", String(this.#uncopyable.get(this.tables[0])?.message));
+    await this.#offers.prepare(selected, now().wall - lastConnectedAt(this.database.meta));
     const connection = this.#connection = new Connection(this, {
       ...stored,
+      offers: this.#offers,
       row: (table, key) => this.database.peek(() => [idOf({ table, key })], (step) => {
         this.#checkLeader(step);
         return step.row(table, key);
@@ -158,12 +167,13 @@ export class Leader {
     await this.transact("write", (step) => step.updateTable({ table, refusal: "unsupported", isNew: true, rows: new Map() }));
     this.#uncopyable.set(table, error);
     this.unfinished.delete(table);
+    this.#offers.delete(table);
     return REOPEN;
   }
 
   /** @param {Step} step */
   async #deleteUnlisted(step) {
-    const { tables, listedAt = new Map() } = step.meta, connectedAt = Math.max(...listedAt.values());
+    const { tables, listedAt = new Map() } = step.meta, connectedAt = lastConnectedAt(step.meta);
     for (const [table, time] of listedAt) {
       const isInUse = this.#wanted.has(table) || [...step.queue.writes.values()].some((write) => write.table === table);
       if (isInUse || connectedAt - time < MAX_UNLISTED_MS) continue;

@@ -23,12 +23,11 @@ const GRACE_MS = 10_000;
 /**
  * Yields the bytes of a feed.
  * @param {Remote} remote
- * @param {Uint8Array} body
+ * @param {{body: Uint8Array, login: {token?: string}}} request
  * @param {AbortSignal} signal
  * @returns {AsyncGenerator<Uint8Array, void>}
  */
-export async function* openFeed(remote, body, signal) {
-  const login = await remote.login("/v1/feed", signal);
+export async function* openFeed(remote, { body, login }, signal) {
   const attempts = [false, false, true].map((isPolled) => ({ isPolled, controller: new AbortController() }));
   onAbort(signal, (reason) => attempts.forEach(({ controller }) => controller.abort(reason)));
   const graceEnd = now().elapsed + GRACE_MS;

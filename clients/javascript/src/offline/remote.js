@@ -74,23 +74,40 @@ export class Remote {
    * @param {AbortSignal} signal
    */
   async login(path, signal) {
-    let token, lacksToken = true;
+    const login = await this.uncheckedLogin(signal), { token } = login;
+    // A token's user gets another name when its issuer is renamed, which ends the feed.
+    const mayHaveChanged = token ? path === "/v1/feed" : this.#hasHiddenLogin && PERSONAL_PATH.test(path);
+    if (token === this.#checked && !mayHaveChanged) return login;
     try {
-      token = await this.#token(signal);
-      lacksToken = false;
-      // A token's user gets another name when its issuer is renamed, which ends the feed.
-      const mayHaveChanged = token ? path === "/v1/feed" : this.#hasHiddenLogin && PERSONAL_PATH.test(path);
-      if (token !== this.#checked || mayHaveChanged) {
-        const identity = JSON.parse(toText(await collect(this.#send("/v1/whoami", { series: "whoami" }, token, signal))));
-        await this.#checkUser(identity, token);
-        this.#checked = token;
-        this.#hasHiddenLogin = !token && Boolean(identity.name);
-      }
+      await this.check(login, toText(await collect(this.#send("/v1/whoami", { series: "whoami" }, token, signal))));
     } catch (error) {
-      const { code, message, status, headers, details } = asKvnodeError(error);
-      throw new UnsentError(code, message, { status, headers, details: { ...details, lacksToken } });
+      throw asUnsent(error, false);
     }
-    return { token };
+    return login;
+  }
+
+  /**
+   * Returns the token for a request whose response names its user. Pass that to `check` before you use the rest.
+   * @param {AbortSignal} signal
+   */
+  async uncheckedLogin(signal) {
+    try {
+      return { token: await this.#token(signal) };
+    } catch (error) {
+      throw asUnsent(error, true);
+    }
+  }
+
+  /**
+   * Throws unless a login is that of the database's user.
+   * @param {{token?: string}} login
+   * @param {string} described What a node has said about it, in JSON.
+   */
+  async check({ token }, described) {
+    const identity = JSON.parse(described);
+    await this.#checkUser(identity, token);
+    this.#checked = token;
+    this.#hasHiddenLogin = !token && Boolean(identity.name);
   }
 
   /** @param {AbortSignal} signal */
@@ -157,6 +174,12 @@ export class Remote {
       if (!isComplete) controller.abort(); // it creates an exception, even if there is nothing to abort
     }
   }
+}
+
+/** @type {(error: unknown, lacksToken: boolean) => UnsentError} */
+function asUnsent(error, lacksToken) {
+  const { code, message, status, headers, details } = asKvnodeError(error);
+  return new UnsentError(code, message, { status, headers, details: { ...details, lacksToken } });
 }
 
 /**

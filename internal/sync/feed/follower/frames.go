@@ -98,7 +98,7 @@ func (m *Machine) applySection(now time.Duration, s *feed.Section) error {
 		m.giveUp(&table{name: s.Table, status: local, id: s.ID, options: s.Options, traits: kinds.TraitsOf(&s.Options), indexes: s.Indexes})
 	case feed.Forwarded:
 		m.giveUp(&table{name: s.Table, status: forwarded, id: s.ID, options: s.Options, traits: kinds.TraitsOf(&s.Options)})
-	case feed.Live, feed.Resume, feed.FullCopy, feed.CatchUp, feed.Synced, feed.Alter, feed.Compare, feed.Bucket, feed.Reports, feed.Delivered:
+	case feed.Live, feed.Resume, feed.FullCopy, feed.CatchUp, feed.Synced, feed.Alter, feed.Compare, feed.Bucket, feed.Reports, feed.Identity, feed.Delivered:
 		d := c.drafts[s.Table]
 		if d == nil {
 			return outOfOrder(s)

@@ -15,7 +15,9 @@ type chunk struct {
 	sections []byte
 	cluster  *feed.Cluster
 	isLast   bool
-	written  chan struct{}
+	// asksForSums says that the catch-up waits for the device after it.
+	asksForSums bool
+	written     chan struct{}
 }
 
 // catchUp sends one table to one replica: what has changed since its copy, or else all entries.

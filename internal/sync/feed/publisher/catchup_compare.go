@@ -57,8 +57,8 @@ func (d *device) acceptSumsLocked(s *feed.Sums) {
 // resumeDevice is Source.Resume for the keys that a device's copy has, and that stay in its feed.
 func (c *catchUp) resumeDevice(ctx context.Context) (feed.Log, error) {
 	keys := c.copiedKeys()
-	token, hasScope := strings.CutSuffix(c.copy.Token, scopeOf(keys))
-	if c.copy.MustCompare || !hasScope || strings.Contains(token, scopeSeparator) {
+	token, isOfKeys := cutScope(c.copy.Token, keys)
+	if c.copy.MustCompare || !isOfKeys {
 		return nil, feed.ErrCannotResume
 	}
 	return c.publisher.cfg.Devices.ResumeKeys(ctx, c.table, token, feed.Intersect(keys, c.table.Access.Read))
@@ -128,8 +128,8 @@ func (c *catchUp) compare(ctx context.Context, table feed.TableReader, cluster *
 	if c.device.charge != nil {
 		defer func() { c.device.charge(c.table.Name, counted.spent) }()
 	}
-	buckets, passes := feed.BucketsFor(numKeys), min(1+numKeys/minPassKeys, maxPasses)
-	theirs, err := c.askForSums(ctx, buckets, cluster)
+	passes := min(1+numKeys/minPassKeys, maxPasses)
+	theirs, buckets, err := c.beginComparison(ctx, feed.BucketsFor(numKeys), cluster)
 	if err != nil {
 		return err
 	}
@@ -178,7 +178,25 @@ func (t *countedTable) Get(ctx context.Context, key string) (kv.Entry, error) {
 	return e, err
 }
 
-// askForSums sends the Compare section. It waits for as long as the feed lasts, because the sums may take
+// beginComparison sends the Compare section, and returns the device's sums and the number of their buckets.
+func (c *catchUp) beginComparison(ctx context.Context, wantedBuckets int, cluster *feed.Cluster) (_ *feed.Sums, buckets int, err error) {
+	if offered := c.offeredSums(wantedBuckets); offered != nil {
+		buckets = len(offered.Buckets)
+		return offered, buckets, c.sendCompare(ctx, feed.OfferedComparison, buckets, cluster)
+	}
+	asked, err := c.askForSums(ctx, wantedBuckets, cluster)
+	return asked, wantedBuckets, err
+}
+
+func (c *catchUp) sendCompare(ctx context.Context, id uint64, buckets int, cluster *feed.Cluster) error {
+	section := feed.Section{Kind: feed.Compare, Table: c.table.Name, Comparison: id, Buckets: buckets}
+	c.next = chunk{sections: section.Append(nil), cluster: cluster, asksForSums: id != feed.OfferedComparison, written: make(chan struct{}, 1)}
+	err := c.send(ctx)
+	c.next.asksForSums = false
+	return err
+}
+
+// askForSums waits for as long as the feed lasts, because the sums may take
 // minutes on a slow link, and it holds neither memory nor its turn meanwhile.
 func (c *catchUp) askForSums(ctx context.Context, buckets int, cluster *feed.Cluster) (*feed.Sums, error) {
 	asked := &comparison{id: 1, buckets: buckets, sums: make(chan *feed.Sums, 1)}
@@ -189,9 +207,7 @@ func (c *catchUp) askForSums(ctx context.Context, buckets int, cluster *feed.Clu
 	c.device.comparison = asked
 	c.publisher.mu.Unlock()
 
-	section := feed.Section{Kind: feed.Compare, Table: c.table.Name, Comparison: asked.id, Buckets: buckets}
-	c.next = chunk{sections: section.Append(nil), cluster: cluster, written: make(chan struct{}, 1)}
-	if err := errors.Join(c.send(ctx), ctx.Err()); err != nil { // the select would choose at random
+	if err := errors.Join(c.sendCompare(ctx, asked.id, buckets, cluster), ctx.Err()); err != nil { // the select would choose at random
 		return nil, err
 	}
 	select {

@@ -79,6 +79,9 @@ func (q *catchUps) advance(ctx context.Context, tables *subscriptions) {
 	q.start(ctx, job.run)
 }
 
+// isIdle reports whether no work is running or waiting.
+func (q *catchUps) isIdle() bool { return q.cancel == nil && len(q.queue) == 0 }
+
 func (q *catchUps) start(ctx context.Context, work func(context.Context) error) {
 	ctx, q.cancel = context.WithCancel(ctx)
 	go func() { q.results <- work(ctx) }()

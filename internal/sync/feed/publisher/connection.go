@@ -19,7 +19,7 @@ const (
 	heartbeatInterval = 1200 * time.Millisecond
 	// waitTimeout is how long a feed waits for the core to catch up, before it is refused.
 	waitTimeout = 5 * time.Second
-	// notYet is the start step of a connection that is not prepared.
+	// notYet is the start step of a connection that is not prepared, and the step of a sync that is held.
 	notYet = math.MaxUint64
 )
 
@@ -69,6 +69,7 @@ type pendingSync struct {
 	isUrgent  bool
 	selection feed.Selection
 	confirmed []bool
+	heldUntil time.Time
 }
 
 // delivery is a batch together with what is due for one connection.
@@ -104,6 +105,9 @@ func newConnection(p *Publisher, id string, client Client, req feed.Request, sin
 		c.tables.spacesOf, c.tables.spacesEpoch = client.SpacesVersion, client.SpacesEpoch
 		c.pausedCopies = pausedCopiesOf(client, req)
 		c.tables.paused = client.PausedTables
+		if req.Opening != nil {
+			c.acceptOpening(req.Opening)
+		}
 	}
 	c.heartbeatAt = time.Now().Add(c.heartbeat)
 	return c
@@ -151,7 +155,7 @@ func overrun(format string, args ...any) error {
 // outlast the ring buffer.
 func (c *connection) run(ctx context.Context) error {
 	c.cluster = new(c.publisher.cfg.Source.Cluster())
-	c.out.write(&feed.Frame{Feed: c.id, Replicas: c.numOtherReplicas(), Cluster: c.cluster, AcceptsPatches: c.readsPatches})
+	c.out.write(&feed.Frame{Feed: c.id, Replicas: c.numOtherReplicas(), Cluster: c.cluster, AcceptsPatches: c.readsPatches, Sections: c.device.identitySections()})
 	c.catchUps.prepare(ctx, &c.tables)
 	for {
 		if err := c.sendLive(false); err != nil {
@@ -196,7 +200,7 @@ func (c *connection) isDueLocked(b *batch, isRegular bool, now time.Time) bool {
 		return true
 	}
 	isStarting := c.startStep != 0 && b.complete >= c.startStep
-	if isStarting || c.device.hasConfirmationLocked(b) {
+	if isStarting || c.device.hasConfirmationLocked(b) || c.sync.isOverdue(now) {
 		return true
 	}
 	return isRegular && (c.next < c.ring.end() || c.progress.mustAsk || !now.Before(c.heartbeatAt))
@@ -352,6 +356,7 @@ func (c *connection) sendChunk(next chunk) error {
 	if err := c.sendLive(!c.tables.isReadable(sub)); err != nil || !c.tables.isCurrent(sub) {
 		return err
 	}
+	c.rescheduleSync(next)
 	if c.out.write(&feed.Frame{Cluster: next.cluster}, next.sections); next.cluster != nil {
 		c.cluster = next.cluster
 	}

@@ -33,6 +33,8 @@ const (
 // device is what the connection of a device has beyond that of any replica.
 type device struct {
 	fetchesLarge, hashesSiblings bool
+	// opening is that of the request, or nil.
+	opening *feed.Opening
 	// charge is that of the Client.
 	charge func(table string, d time.Duration)
 	// tokensAt is when the changed tokens were last sent. The connection's goroutine owns it.
@@ -82,6 +84,7 @@ func (c *connection) endDelivery() {
 		c.publisher.mu.Lock()
 		defer c.publisher.mu.Unlock()
 		c.isDelivering = false
+		c.maybeReleaseSyncLocked()
 	}
 }
 
@@ -153,4 +156,10 @@ func scopeOf(keys access.Keys) string {
 		return ""
 	}
 	return scopeSeparator + strconv.FormatUint(xxh3.HashString(strings.Join(keys.Prefixes, "\x00")), 36)
+}
+
+// cutScope returns the log's part of a token, and whether that was issued for the keys.
+func cutScope(token string, keys access.Keys) (_ string, isOfKeys bool) {
+	token, hasScope := strings.CutSuffix(token, scopeOf(keys))
+	return token, hasScope && !strings.Contains(token, scopeSeparator)
 }

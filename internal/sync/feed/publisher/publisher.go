@@ -220,6 +220,9 @@ func (p *Publisher) Sync(user, id string, s feed.Sync) error {
 	if c.device != nil {
 		c.device.acceptSumsLocked(s.Sums)
 	}
+	if c.device.hasOpening() && s.Sums != nil {
+		c.sync.hold()
+	}
 	c.progress.report, c.progress.heardAt = s.Report, time.Now()
 	c.ring.noteSyncLocked(s.IsUrgent, c.progress.heardAt)
 	return nil

@@ -134,7 +134,7 @@ func (s *subscriptions) update(at *state) (sections []feed.Section) {
 			if last := s.refused[name]; last.Kind == section.Kind && tableOf(last).Equal(tableOf(section)) {
 				continue
 			}
-		case feed.Live, feed.Resume, feed.FullCopy, feed.CatchUp, feed.Synced, feed.Compare, feed.Bucket, feed.Delivered, feed.Reports:
+		case feed.Live, feed.Resume, feed.FullCopy, feed.CatchUp, feed.Synced, feed.Compare, feed.Bucket, feed.Delivered, feed.Reports, feed.Identity:
 			continue
 		}
 		sections = append(sections, section)
