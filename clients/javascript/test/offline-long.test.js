@@ -96,6 +96,39 @@ test("neither does a write while a push is under way", LIMIT, async (t) => {
   assert.ok(numReads < LONG / 4, `${numReads} reads`);
 });
 
+test("a read of a few keys does not read the other pending writes", LIMIT, async (t) => {
+  const { table, readsOf } = await openCounting(t, LONG);
+  const numReads = await readsOf(async () => {
+    for (const range of [{ prefix: "k399" }, { limit: 11 }, { limit: 11, reverse: true }]) {
+      assert.equal((await Array.fromAsync(table.scan(range))).length, 11);
+    }
+    await (await table.edit("k1")).close();
+  });
+  assert.ok(numReads < LONG / 4, `${numReads} reads`);
+});
+
+test("a range has the keys of the copy and of the pending writes, without the deleted ones", LIMIT, async (t) => {
+  const { store, table, browser, remote } = await setUp(t), below = seeded(2);
+  const keys = new Set(pairsOf(100).map(([key]) => key)), anyKey = () => `k${below(400)}`;
+  await remote.putMany(pairsOf(100));
+  for (let round = 0; round < 40; round++) {
+    if (round % 10 === 0) {
+      browser.isOffline = false;
+      await store.sync();
+      browser.goOffline();
+    }
+    for (let left = [1, 5, 150][below(3)]; left > 0; left--) {
+      const key = anyKey();
+      if (keys.delete(key)) await table.delete(key);
+      else if (keys.add(key)) await table.put(key, {});
+    }
+    const [from, to] = [anyKey(), anyKey()], reverse = below(2) > 0, limit = [1, 7, undefined][below(3)];
+    const inRange = [...keys].sort().filter((key) => key >= from && key < to);
+    const scanned = (await Array.fromAsync(table.scan({ from, to, reverse, limit }))).map(({ key }) => key);
+    assert.deepEqual(scanned, (reverse ? inRange.reverse() : inRange).slice(0, limit));
+  }
+});
+
 test("the work of a delivery follows the length of the queue", LIMIT, async (t) => {
   const perWrite = [];
   for (const size of [SHORT, LONG]) {

@@ -1,5 +1,6 @@
 // kvnode/offline/memory: storage and locks for Node.js and for tests. Nothing outlasts the process.
 
+import { SortedSet } from "./sorted-set.js";
 import { serial } from "./tasks.js";
 
 /** @import { Locks, Records, Storage } from "./types.js" */
@@ -27,8 +28,16 @@ function newStorage() {
   /** @type {Map<string, unknown>} */
   const values = new Map();
   const inTurn = serial();
-  const between = (/** @type {string} */ from, /** @type {string} */ to) => [...values.keys()].filter((name) => name >= from && name < to).sort();
-  const set = (/** @type {string} */ name, /** @type {unknown} */ value) => value === undefined ? values.delete(name) : values.set(name, value);
+  const names = new SortedSet();
+  const read = (/** @type {string} */ name) => clone(values.get(name));
+  const set = (/** @type {string} */ name, /** @type {unknown} */ value) => {
+    if (value === undefined) {
+      if (values.delete(name)) names.delete(name);
+      return;
+    }
+    if (!values.has(name)) names.add(name);
+    values.set(name, value);
+  };
   return {
     transact: (_mode, work) => inTurn(async () => {
       const before = new Map();
@@ -38,11 +47,11 @@ function newStorage() {
       };
       /** @type {Records} */
       const records = {
-        get: async (name) => clone(values.get(name)),
-        range: async (from, to, limit) => between(from, to).slice(0, limit).map((name) => clone(values.get(name))),
-        last: async (from, to, n) => between(from, to).slice(-n).map((name) => clone(values.get(name))),
+        get: async (name) => read(name),
+        range: async (from, to, limit) => names.range({ from, to, limit }).map(read),
+        last: async (from, to, limit) => names.range({ from, to, limit, reverse: true }).reverse().map(read),
         put: change,
-        delete: (name, to) => (to ? between(name, to) : [name]).forEach((one) => change(one, undefined)),
+        delete: (from, to) => (to ? names.range({ from, to }) : [from]).forEach((one) => change(one, undefined)),
       };
       try {
         return await work(records);

@@ -42,12 +42,10 @@ export function boundsOf(range) {
  */
 export async function readRange(step, table, bounds, { only, use } = {}) {
   const prefix = idOf({ table, key: "" }), { from, to } = bounds, limit = countOf(bounds);
-  const ids = only ?? [...step.queue.writes.values()].map(idOf);
-  const keys = [...ids].filter((id) => id >= prefix + from && id < prefix + to).map((id) => id.slice(prefix.length));
-  const hasCopy = Boolean(step.meta.tables.get(table)?.copy); // the rows of an unfinished one must not be shown
-  const rows = hasCopy ? await Promise.all(keys.map((key) => step.row(table, key))) : [];
-  const entries = new Map(keys.map((key, i) => [key, entryOf(step, table, key, rows[i], use)]));
-  if (only || !hasCopy) return entries;
+  const range = { ...bounds, from: prefix + from, to: prefix + to };
+  if (only) return readKeys(step, table, [...only].filter((id) => id >= range.from && id < range.to), use);
+  const entries = await readWritten(step, table, range, use);
+  if (!hasCopy(step, table)) return entries;
   let count = 0;
   for await (const page of step.pages(`r${prefix}`, { ...bounds, limit })) {
     for (const row of page) {
@@ -58,6 +56,33 @@ export async function readRange(step, table, bounds, { only, use } = {}) {
     }
   }
   return entries;
+}
+
+/**
+ * Returns the entries of the keys that have pending writes, up to at least a limit of existing ones.
+ * @type {(step: Step, table: string, rangeOfIDs: Bounds, use?: Use) => Promise<Map<Key, Entry>>}
+ */
+async function readWritten(step, table, rangeOfIDs, use) {
+  const wanted = countOf(rangeOfIDs);
+  for (let limit = wanted; ; limit *= 2) { // some of the writes may be deletes
+    const entries = await readKeys(step, table, step.queue.ids.range({ ...rangeOfIDs, limit }), use);
+    if (entries.size < limit || [...entries.values()].filter(({ exists }) => exists).length >= wanted) return entries;
+  }
+}
+
+/** @type {(step: Step, table: string, ids: string[], use?: Use) => Promise<Map<Key, Entry>>} */
+async function readKeys(step, table, ids, use) {
+  const prefix = idOf({ table, key: "" }), keys = ids.map((id) => id.slice(prefix.length));
+  const rows = hasCopy(step, table) ? await Promise.all(keys.map((key) => step.row(table, key))) : [];
+  return new Map(keys.map((key, i) => [key, entryOf(step, table, key, rows[i], use)]));
+}
+
+/**
+ * The rows of an unfinished copy must not be shown.
+ * @type {(step: Step, table: string) => boolean}
+ */
+function hasCopy({ meta }, table) {
+  return Boolean(meta.tables.get(table)?.copy);
 }
 
 /**

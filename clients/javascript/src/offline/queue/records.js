@@ -2,6 +2,7 @@
 
 import { UnavailableError } from "../../errors.js";
 import { clusterTime } from "../clock.js";
+import { SortedSet } from "../sorted-set.js";
 import { idOf } from "../wire.js";
 import { Groups } from "./groups.js";
 
@@ -33,6 +34,8 @@ export class Records {
   touched = new Set();
   /** @type {Set<number>} The positions whose writes have changed. The caller clears it. */
   touchedPositions = new Set();
+  /** The keys of `writes`. */
+  ids = new SortedSet();
   /** The size of all writes, which maxBytes limits. */
   bytes = 0;
 
@@ -361,6 +364,7 @@ export class Records {
     this.bytes += storedSizeOf(write) - (old ? storedSizeOf(old) : 0);
     this.#regroup(write.position, old, write);
     const positions = this.#positions.get(id) ?? [];
+    if (positions.length === 0) this.ids.add(id);
     if (!old) positions.push(write.position);
     this.#positions.set(id, positions);
     this.writes.set(write.position, write);
@@ -393,7 +397,10 @@ export class Records {
     this.#regroup(position, old, undefined);
     for (const map of this.#mapsByPosition) map.delete(position);
     positions.splice(positions.indexOf(position), 1);
-    if (positions.length === 0) this.#positions.delete(id);
+    if (positions.length === 0) {
+      this.#positions.delete(id);
+      this.ids.delete(id);
+    }
     if (this.writes.size === 0) this.#highestPosition = 0;
   }
 }
