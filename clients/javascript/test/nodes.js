@@ -98,6 +98,7 @@ export class Browser {
 
   #fetch = async (url, init) => {
     if (this.isOffline) throw new TypeError("offline");
+    init.signal.throwIfAborted(); // as fetch does
     const { pathname, search } = new URL(url), controller = new AbortController();
     setMaxListeners(0, this.#link.signal);
     for (const signal of [init.signal, this.#link.signal]) signal.addEventListener("abort", () => controller.abort(signal.reason), { signal: controller.signal });
