@@ -226,7 +226,8 @@ for (let seed = FIRST_SEED; seed < FIRST_SEED + SCENARIOS; seed++) {
 }
 
 test("with ten typists, differences halve what a listener gets for a key", OPTIONS, async (t) => {
-  const lines = Array.from({ length: 10 }, (_, i) => `${i} ${createHash("sha512").update(`${i}`).digest("hex").repeat(4)}`);
+  const noise = (i) => createHash("sha512").update(`${i}`).digest("hex").repeat(4);
+  const lines = Array.from({ length: 10 }, (_, i) => `${i} ${noise(i)}`);
   await remote.put("ten", { text: lines.join("\n") });
   const [listener, older] = [new Browser([first]), new Browser([first])];
   older.intercept = (_, send, { headers }) => send({ headers: { ...headers, "Replica-Differences": "false" } });

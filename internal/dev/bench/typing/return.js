@@ -42,7 +42,8 @@ async function visit(page, isLate = false) {
   return result;
 }
 
-console.log("| documents | absence | changes | median ms | round trips | requests | bytes |\n|---|---|---|---|---|---|---|");
+console.log("| documents | absence | changes | median ms | round trips | requests | bytes |");
+console.log("|---|---|---|---|---|---|---|");
 for (const size of [100, 1000, 10_000]) {
   const write = (count, round) => server.table.putMany(Array.from({ length: count }, (_, i) => {
     return [`team/${size}/${i}`, { round, title: "x".repeat(380) }];
