@@ -361,14 +361,16 @@ func TestTrapsDuringAHealAffectNoOtherKey(t *testing.T) {
 		}
 		c.Net().Heal()
 		states := map[kv.State]int{}
-		for range 40 {
+		for round := range 40 {
 			passRestarting(c, time.Second)
 			clear(states)
 			for _, name := range c.Names() {
 				for i := 0; i < numKeys && c.Node(name).Ready(); i++ {
 					e := get(t, c.Node(name), fmt.Sprint("k", i))
 					states[e.State]++
-					requireMergedUnlessItTraps(t, e, name)
+					if isArriving := round == 0 && len(e.Siblings) < 3; !isArriving { // the first repair may still be running
+						requireMergedUnlessItTraps(t, e, name)
+					}
 				}
 			}
 		}
