@@ -263,7 +263,7 @@ func (n *node) checkPurged(donor map[storyID]ghost.Set) {
 		n.w.counts[CountPurged]++
 		id := p.story.ID
 		epoch, _ := n.driver.TableEpoch(id.table)
-		mustKnow := epoch == id.epoch && p.isReplaced(n.learnable(p.story, donor[id])) && !n.hasPurgedDeleteOf(p)
+		mustKnow := epoch == id.epoch && p.isReplaced(n.withoutPurgedDeletes(p.story, n.learnable(p.story, donor[id])))
 		if mustKnow && !p.isReplaced(withReplacedNameless(p.story, n.known[id])) {
 			n.noteStory(p.story)
 			n.w.fail("%s is ready, has dropped of %v write %v, and does not know what replaced it", n.name, id, p.event.Dot)
@@ -272,12 +272,16 @@ func (n *node) checkPurged(donor map[storyID]ghost.Set) {
 	n.purged = nil
 }
 
-// hasPurgedDeleteOf reports whether the node had a delete of a purged write, and has dropped both because they are lost.
-// It has put and deleted a key, and is then forgotten. Its donor drops both too, and the key is absent as it should be.
-func (n *node) hasPurgedDeleteOf(p purged) bool {
-	return slices.ContainsFunc(n.purged, func(later purged) bool {
-		return later.story == p.story && later.event.Deleted && later.event.Lost && later.event.Past.Has(p.event.Index)
-	})
+// withoutPurgedDeletes removes the deletes that the node has had, and has dropped because they are lost. It has put and
+// deleted a key, and is then forgotten. No member may give it that delete again, and the key is absent as it should be.
+// It must still know any other write that has replaced the put.
+func (n *node) withoutPurgedDeletes(s *story, writes ghost.Set) ghost.Set {
+	for _, p := range n.purged {
+		if p.story == s && p.event.Deleted && p.event.Lost {
+			writes = writes.Without(ghost.Set{}.With(p.event.Index))
+		}
+	}
+	return writes
 }
 
 // withReplacedNameless returns known and the nameless writes that those have replaced. No clock has a nameless

@@ -59,6 +59,28 @@ func TestNamelessWriteCountsAsAReplacementOnlyWhereItsSuccessorIsKnown(t *testin
 	require.False(t, isReplacedAt(successor), "the node could have learned it")
 }
 
+func TestNodeThatHasDroppedALostDeleteMustStillKnowAnyOtherReplacement(t *testing.T) {
+	for name, run := range map[string]struct {
+		donor                ghost.Set
+		dropsDelete, isFault bool
+	}{
+		"the donor has only the delete that the node has dropped": {donor: ghost.Set{}.With(1), dropsDelete: true},
+		"the node has never had that delete":                      {donor: ghost.Set{}.With(1), isFault: true},
+		"the donor also has a put":                                {donor: ghost.Set{}.With(1).With(2), dropsDelete: true, isFault: true},
+	} {
+		w := newWorld(Options{Seed: 1})
+		n, s, first := w.node("n0"), w.stories.Story(storyID{table: "carts"}), ghost.Set{}.With(0)
+		n.boot(nil)
+		n.purged = []purged{{s, s.Add(ghost.Event{Value: "x", Lost: true})}}
+		if removal := s.Add(ghost.Event{Deleted: true, Past: first, Lost: true}); run.dropsDelete {
+			n.purged = append(n.purged, purged{s, removal})
+		}
+		s.Add(ghost.Event{Value: "y", Past: first})
+		n.checkPurged(map[storyID]ghost.Set{s.ID: run.donor})
+		require.Equal(t, run.isFault, w.err != nil, "%s: %v", name, w.err)
+	}
+}
+
 // A member is forgotten while it is down. The others overwrite a value that it has, and retire the value's actor.
 func TestReturningMemberDropsAValueOnlyForItsReplacement(t *testing.T) {
 	w := newWorld(Options{Seed: 1})
