@@ -226,7 +226,8 @@ func (s *store) mayBeStagedAt(member clock.Actor, id catalogue.PartitionID) bool
 	defer s.mu.RUnlock()
 	t := s.tables[id.Table]
 	_, hasRecord := s.facts.Stagings[catalogue.Staging{Table: id.Table, Epoch: id.Epoch}.Key()]
-	return hasRecord && t != nil && t.epoch >= id.Epoch && !t.completion.record.Actor.IsZero() && !s.catalogue.knows(member, t.completion.record)
+	isRestoredHere := t != nil && t.epoch >= id.Epoch && !t.completion.record.Actor.IsZero()
+	return hasRecord && isRestoredHere && !s.catalogue.knows(member, t.completion.record)
 }
 
 // deleteStagings deletes the Staging records that are no longer needed, or whose restore has been abandoned.

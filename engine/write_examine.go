@@ -42,7 +42,8 @@ var (
 
 // needsExamination reports whether writes may be stored only as edits of what their keys show.
 func (r *writeRequest) needsExamination(ws []replica.Write) bool {
-	return r.isChecked() || r.isOfHolder(ws) || r.violation != nil || r.table.followsRebase(&ws[0]) || r.table.followsLostDelete(&ws[0])
+	mayBeRefused := r.isChecked() || r.isOfHolder(ws) || r.violation != nil
+	return mayBeRefused || r.table.followsRebase(&ws[0]) || r.table.followsLostDelete(&ws[0])
 }
 
 // attemptExamined is attempt for such writes. It leaves their values as the client has sent them.

@@ -233,7 +233,7 @@ func (g *Guard) Explain(ctx context.Context, token string) Explanation {
 		return x
 	}
 	if p, err := g.users.Load().providerOf(parsed); err == nil {
-		for _, template := range slices.Concat(p.read, p.write, templates(p.Held)) {
+		for _, template := range slices.Concat(p.read, p.write, p.held) {
 			if grants, _ := template.Expand(parsed); len(grants) == 0 {
 				x.Unused = append(x.Unused, template.String())
 			}

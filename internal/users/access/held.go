@@ -211,7 +211,7 @@ func (a *account) heldKeys(role Role, table string) (records []string) {
 
 // expandHeld gives an account the held prefixes of its token.
 func (p *provider) expandHeld(a *account, t *issuer.Token) {
-	for _, template := range templates(p.Held) {
+	for _, template := range p.held {
 		grants, isTruncated := template.Expand(t)
 		if isTruncated {
 			a.truncated = append(a.truncated, template.String())
@@ -227,7 +227,7 @@ func (p *provider) expandHeld(a *account, t *issuer.Token) {
 func (g *Guard) configureHolders(providers []*provider) {
 	byTable := map[string][]holders.Template{}
 	for _, p := range providers {
-		for _, t := range templates(p.Held) {
+		for _, t := range p.held {
 			byTable[t.Table()] = append(byTable[t.Table()], t)
 		}
 	}
@@ -235,7 +235,7 @@ func (g *Guard) configureHolders(providers []*provider) {
 	for _, p := range providers {
 		p.heldGrants = p.heldTemplates()
 		p.records = map[string]*holders.Table{}
-		for _, t := range templates(p.Held) {
+		for _, t := range p.held {
 			p.records[t.Table()] = g.holders.Table(t.Table())
 		}
 	}

@@ -22,10 +22,10 @@ const checkInterval = 5 * time.Second
 type provider struct {
 	*Issuer
 
-	source      *issuer.Source
-	read, write []issuer.Template
-	limits      Limits
-	spaces      *spaces.Service // nil if it has none
+	source            *issuer.Source
+	read, write, held []issuer.Template
+	limits            Limits
+	spaces            *spaces.Service // nil if it has none
 	// records has the tables of Held by name, and heldGrants is the result of heldTemplates.
 	records    map[string]*holders.Table
 	heldGrants []issuer.Template
@@ -59,7 +59,7 @@ func (g *Guard) openProviders(f *File) ([]*provider, error) {
 		if source.IsRemote() {
 			source.MakeDue()
 		}
-		providers[n] = &provider{Issuer: i, source: source, read: templates(i.Read), write: templates(i.Write), limits: i.Limits.withDefaults()}
+		providers[n] = &provider{Issuer: i, source: source, read: templates(i.Read), write: templates(i.Write), held: templates(i.Held), limits: i.Limits.withDefaults()}
 	}
 	return providers, nil
 }
