@@ -121,7 +121,7 @@ steps:
     in: [gate]
     run: |
       node clients/javascript/pack-handlers.js
-      for name in rules feed random folds short editor own-rules own-shapes checks held long; do node "clients/javascript/test/offline-$name.test.js"; done
+      for name in rules feed random folds short editor own-rules own-shapes checks held return long; do node "clients/javascript/test/offline-$name.test.js"; done
       node clients/javascript/test/testing.test.js
       node clients/javascript/test/typists/trials.test.js
     needs: [build]

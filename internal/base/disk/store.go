@@ -278,9 +278,6 @@ func (s *Store) options(given Options) *pebble.Options {
 	}
 	if given.SeparateValues {
 		s.blobs.configure(o, s.files.stop)
-		// Such a store is rarely read, and its keys are spread evenly. So each compaction of level 0 rewrites all of the
-		// next level, which Pebble's default would do after every second flush instead of every sixth.
-		o.L0CompactionThreshold = 12
 	}
 	return o
 }
