@@ -233,7 +233,7 @@ func (e *Engine) Count(ctx context.Context, table string, q kv.Query) (n int, er
 		return 0, backend.ErrCountOfPage
 	}
 	q.KeysOnly, q.AnyOrder, q.Reverse = true, true, false
-	if selectsAll := q == (kv.Query{KeysOnly: true, AnyOrder: true}); selectsAll {
+	if backend.SelectsAll(q) {
 		t, err := e.routedTable(ctx, table)
 		if err != nil {
 			return 0, err
@@ -295,7 +295,7 @@ func (e *Engine) DeleteMatching(ctx context.Context, table string, p kv.Pattern,
 			return n, err
 		}
 		deleted, err := batches.Fit(keys, func(some []string) error {
-			_, err := e.Delete(ctx, table, some, opts...)
+			_, err := e.Delete(ctx, table, some, append(slices.Clip(opts), omitResult)...)
 			return err
 		})
 		if n += deleted; err != nil {

@@ -246,7 +246,7 @@ func (e *Engine) ClearTableWith(ctx context.Context, name string, o kv.WriteOpti
 			_, err = e.writeOwned(ctx, t, owned.Delete(batch, options))
 		} else {
 			_, err = batches.Fit(batch, func(some []string) error {
-				_, err := e.Delete(ctx, name, some, options)
+				_, err := e.Delete(ctx, name, some, options, omitResult)
 				return err
 			})
 		}

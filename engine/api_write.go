@@ -59,6 +59,9 @@ func (e *Engine) Delete(ctx context.Context, table string, keys []string, opts .
 	return e.write(ctx, table, ws, nil, o)
 }
 
+// omitResult is for a caller that discards the contexts and previous entries. They take a third of a bulk delete's time.
+func omitResult(o *kv.WriteOptions) { o.Internal.OmitsResult = true }
+
 // write implements Put and Delete. For a put, kvs are the arguments from which ws were built.
 func (e *Engine) write(ctx context.Context, name string, ws []replica.Write, kvs []kv.KV, o kv.WriteOptions) (kv.Written, error) {
 	t, err := e.writable(ctx, name, ws, o)
@@ -173,7 +176,10 @@ func (e *Engine) writeHere(ctx context.Context, r writeRequest, ws []replica.Wri
 	if len(ws) > 1 || len(done[0].Previous) > 1 {
 		e.wakeLoop() // start sending now, since describe may be slow
 	}
-	out := e.describe(ctx, t, ws, done)
+	var out kv.Written
+	if !r.omitsResult {
+		out = e.describe(ctx, t, ws, done)
+	}
 	e.announce(t, ws, done)
 	out.Acked, err = e.awaitAcks(ctx, t, ws, done, r.level)
 	return out, err

@@ -53,13 +53,13 @@ type operation struct {
 	timeout time.Duration
 	// user is the one on whose behalf the operation is made, if any. It travels in a userRequestFrame.
 	user string
-	// skipsCheck is that of writeRequest. It does not travel.
-	skipsCheck bool
+	// skipsCheck and omitsResult are those of writeRequest. They do not travel.
+	skipsCheck, omitsResult bool
 }
 
 // operationFor returns a write operation with the given options.
 func operationFor(t *table, o kv.WriteOptions) operation {
-	return operation{Level: orDefault(o.Ack, t.options.Ack), skipsCheck: o.Internal.IsErasure}
+	return operation{Level: orDefault(o.Ack, t.options.Ack), skipsCheck: o.Internal.IsErasure, omitsResult: o.Internal.OmitsResult}
 }
 
 // writes reports whether the operation changes data, and so must not be performed twice.

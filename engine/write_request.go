@@ -59,6 +59,8 @@ type writeRequest struct {
 	policy obstaclePolicy
 	// skipsCheck exempts the deletes of an erasure, and an administrator's repair, from a plugin's check.
 	skipsCheck bool
+	// omitsResult says that the caller needs no contexts and no previous entries.
+	omitsResult bool
 	// keepsExpiry gives the only write the expiry time that its key has.
 	keepsExpiry bool
 	// deletesCounts is set by attemptReserved, if the tombstones of numbers are to keep their counts.
@@ -92,7 +94,7 @@ func requestOf(ctx context.Context, t *table, level kv.AckLevel) writeRequest {
 // request is requestOf for an operation that this node makes for its own client.
 func (op operation) request(ctx context.Context, t *table) writeRequest {
 	r := requestOf(ctx, t, op.Level)
-	r.skipsCheck = op.skipsCheck
+	r.skipsCheck, r.omitsResult = op.skipsCheck, op.omitsResult
 	return r
 }
 

@@ -16,6 +16,8 @@ type WriteOptions struct {
 	Claim *Claim
 	// IsErasure marks the deletes of an erasure. No plugin checks them, and they keep no last value.
 	IsErasure bool
+	// OmitsResult allows a result without contexts and previous entries.
+	OmitsResult bool
 	// Recovers is nil, or the *lost.Entry that a conditional put brings back.
 	Recovers LostEntry
 	// AnnouncedBytes is the size of a streamed value according to its client, or 0 if that is unknown.

@@ -11,6 +11,12 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
+// SelectsAll reports whether a query selects every entry of a table, in whatever order and form.
+func SelectsAll(q kv.Query) bool {
+	q.KeysOnly, q.AnyOrder, q.Reverse = false, false, false
+	return q == kv.Query{}
+}
+
 // ErrCountOfPage refuses a count with a page cursor.
 var ErrCountOfPage = fmt.Errorf("%w: a count has no pages; narrow it by from or to", kv.ErrBadToken)
 

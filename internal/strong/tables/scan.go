@@ -45,6 +45,24 @@ func (s *Store) Count(ctx context.Context, table string, q kv.Query) (n int, err
 	if q.After != "" {
 		return 0, backend.ErrCountOfPage
 	}
+	if !backend.SelectsAll(q) {
+		return s.countByScan(ctx, table, q)
+	}
+	return dispatch(ctx, s, table,
+		func() (int, error) { return s.countAll(ctx, table) },
+		func(shardedTable) (int, error) { return s.countByScan(ctx, table, q) }) // a shard that splits has rows that are not its own
+}
+
+func (s *Store) countAll(ctx context.Context, table string) (n int, _ error) {
+	err := s.read(ctx, table, func(view *shard.View, t record) error {
+		size, err := view.Size(t.rows())
+		n = int(size.Keys)
+		return err
+	})
+	return n, err
+}
+
+func (s *Store) countByScan(ctx context.Context, table string, q kv.Query) (n int, _ error) {
 	q.KeysOnly = true
 	for _, err := range s.Scan(ctx, table, q) {
 		if err != nil {

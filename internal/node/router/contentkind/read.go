@@ -202,6 +202,9 @@ func (t *Table) Count(ctx context.Context, table string, q kv.Query) (n int, err
 	if q.After != "" {
 		return 0, backend.ErrCountOfPage
 	}
+	if backend.SelectsAll(q) {
+		return t.link.engine.Count(source.WithReferences(ctx), table, q)
+	}
 	q.KeysOnly, q.AnyOrder, q.Reverse = true, true, false
 	err = t.scan(ctx, table, q, func(kv.Entry) bool {
 		n++
