@@ -1,16 +1,16 @@
 package httpwire
 
 // Nearly all entries of an import or an export are plain: a key and a value in UTF-8, without a conflict or an expiry time.
-// With encoding/json, their JSON costs more than storing them. So this file encodes and decodes them directly.
+// By reflection, their JSON costs more than storing them. So this file joins their fields directly.
 //
 // Each encoder writes exactly what EncodeJSON would. Each decoder accepts only such text, and gives the same result as
 // encoding/json. For anything else they return false, and the caller takes the general way, which has all error messages.
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/kvnode/kvnode/internal/base/format/jsonscan"
 	"github.com/kvnode/kvnode/kv"
@@ -154,12 +154,6 @@ func parsePlainWritten(body []byte) (written kv.Written, isPlain bool) {
 	return written, r.isComplete()
 }
 
-// escapeLetters has the letter that follows the backslash for each of escapedBytes.
-const (
-	escapedBytes  = "\"\\\n\r\t\b\f"
-	escapeLetters = `"\nrtbf`
-)
-
 // plainWriter appends JSON. Its output means nothing once it has failed.
 type plainWriter struct {
 	out       []byte
@@ -172,37 +166,12 @@ func (w *plainWriter) beginElement(index int) {
 	}
 }
 
-// field appends some fixed text and a string. It fails if that needs a \u escape, or is not UTF-8.
+// field appends some fixed text and a string. It fails if that is not UTF-8, or has a separator of lines or paragraphs,
+// which EncodeJSON would escape.
 func (w *plainWriter) field(before, text string) {
-	out := append(append(w.out, before...), '"')
-	start := len(out)
-	out = append(out, text...)
-	if end := jsonscan.SkipLiteral(out, start); end < len(out) {
-		out = w.appendEscaped(out[:end], text[end-start:])
-	}
-	w.out = append(out, '"')
-	// encoding/json escapes the separators of lines and paragraphs.
-	hasSeparator := strings.IndexByte(text, "\u2028"[0]) >= 0 && strings.ContainsAny(text, "\u2028\u2029")
-	w.hasFailed = w.hasFailed || hasSeparator || !utf8.ValidString(text)
-}
-
-func (w *plainWriter) appendEscaped(out []byte, text string) []byte {
-	for i := range len(text) {
-		switch c := text[i]; {
-		case c == '"', c == '\\':
-			out = append(out, '\\', c)
-		case c >= ' ':
-			out = append(out, c)
-		default:
-			at := strings.IndexByte(escapedBytes, c)
-			if at < 0 {
-				w.hasFailed = true
-				return out
-			}
-			out = append(out, '\\', escapeLetters[at])
-		}
-	}
-	return out
+	var err error
+	w.out, err = jsontext.AppendQuote(append(w.out, before...), text)
+	w.hasFailed = w.hasFailed || err != nil || strings.Contains(text, "\u2028") || strings.Contains(text, "\u2029")
 }
 
 // plainReader consumes JSON. After a failure it has nothing left.
@@ -244,53 +213,17 @@ func (r *plainReader) count() int {
 // field reads some fixed text and a string, and returns a copy of that string's content.
 func (r *plainReader) field(before string) []byte {
 	r.expect(before)
-	r.expect(`"`)
-	escaped, numEscapes := r.content()
-	if r.hasFailed {
+	if !bytes.HasPrefix(r.rest, []byte(`"`)) {
+		r.fail()
 		return nil
 	}
-	content := make([]byte, len(escaped)-numEscapes)
-	if numEscapes == 0 {
-		copy(content, escaped)
-		return content
-	}
-	for from, to := 0, 0; to < len(content); from, to = from+1, to+1 {
-		c := escaped[from]
-		if c == '\\' {
-			from++
-			c = unescaped(escaped[from])
-		}
-		content[to] = c
+	end := jsonscan.EndOfString(r.rest, 0)
+	content, err := jsontext.AppendUnquote(make([]byte, 0, end), r.rest[:end])
+	if r.rest = r.rest[end:]; err != nil {
+		r.fail()
 	}
 	return content
 }
 
 // text is field for a string.
 func (r *plainReader) text(before string) string { return AsString(r.field(before)) }
-
-// content consumes the inside of a string and its closing quote.
-func (r *plainReader) content() (escaped []byte, numEscapes int) {
-	text := r.rest
-	at := jsonscan.SkipLiteral(text, 0)
-	for at+1 < len(text) && text[at] == '\\' && unescaped(text[at+1]) != 0 {
-		numEscapes++
-		at = jsonscan.SkipLiteral(text, at+2)
-	}
-	if isClosed := at < len(text) && text[at] == '"'; !isClosed || !utf8.Valid(text[:at]) {
-		r.fail()
-		return nil, 0
-	}
-	r.rest = text[at+1:]
-	return text[:at], numEscapes
-}
-
-// unescaped returns the byte for which a backslash and a letter stand, or 0 if that is not among escapeLetters.
-func unescaped(letter byte) byte {
-	if letter == '"' {
-		return letter
-	}
-	if at := strings.IndexByte(escapeLetters, letter); at >= 0 {
-		return escapedBytes[at]
-	}
-	return 0
-}

@@ -70,15 +70,6 @@ func (f *finder) find(start, depth int, path []string) (found []byte, end int) {
 	return found, at
 }
 
-// SkipLiteral returns the offset of the first quote, backslash or control character from at on, or len(text).
-func SkipLiteral(text []byte, at int) int {
-	at = skipUnescaped(text, at)
-	for at < len(text) && text[at] >= ' ' && text[at] != '"' && text[at] != '\\' {
-		at++
-	}
-	return at
-}
-
 // EndOfString returns the offset after the string whose opening quote is at start, or len(text) if it has no end. It
 // does not validate the string.
 func EndOfString(text []byte, start int) int {
