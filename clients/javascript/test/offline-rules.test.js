@@ -70,7 +70,8 @@ test("blocks of differences are expanded as in Go, and a copy from outside the w
     const oneByOne = Array.from(blocks, (byte) => Uint8Array.of(byte)).values();
     return (await Array.fromAsync(feed.readBlocks(oneByOne))).map((contents) => new TextDecoder().decode(contents));
   };
-  assert.deepEqual(await read(bytes(golden.get("differences"), "hex")), ["one 1, two 2", "two 2, one 1!", "one 3, two 2"]);
+  const blocks = bytes(golden.get("differences"), "hex");
+  assert.deepEqual(await read(blocks), ["one 1, two 2", "two 2, one 1!", "one 3, two 2"]);
   await assert.rejects(read([1, 6, 0, 4, 0]), { code: "bad_answer" });
 });
 

@@ -41,7 +41,7 @@ func TestDifferencesGiveBackTheirContentsBetweenOtherBlocks(t *testing.T) {
 		if random.IntN(10) == 0 {
 			blocks = c.AppendBlocks(blocks, contents)
 		} else {
-			blocks = window.AppendBlock(blocks, contents)
+			blocks = window.AppendBlock(blocks, contents, feed.Subject{Key: fmt.Sprint(random.IntN(50) == 0)})
 		}
 		want = append(want, contents...)
 	}
@@ -51,13 +51,25 @@ func TestDifferencesGiveBackTheirContentsBetweenOtherBlocks(t *testing.T) {
 	require.Less(t, len(blocks), len(want)/5)
 }
 
+func TestTheSizeOfABlockTellsNothingAboutOtherKeys(t *testing.T) {
+	sizeOfGuess := func(guess string, at feed.Subject) int {
+		var window feed.Window
+		window.AppendBlock(nil, []byte("the code is 4711-0815"), feed.Subject{Table: "notes", Key: "anna"})
+		return len(window.AppendBlock(window.AppendBlock(nil, []byte("hello"), at), []byte("the code is "+guess), at))
+	}
+	for _, at := range []feed.Subject{{Table: "notes", Key: "shared"}, {Table: "boards", Key: "anna"}, {Table: "notes", Key: "anna"}} {
+		isSameKey := at == feed.Subject{Table: "notes", Key: "anna"}
+		require.Equal(t, isSameKey, sizeOfGuess("4711-0815", at) < sizeOfGuess("2936+2936", at), "%v", at)
+	}
+}
+
 func FuzzDifferencesStayWithinTheirWindow(f *testing.F) {
 	for _, steps := range [][]byte{{0, 4, 0}, {0, 9, 0}, {0, 4, 1}, {1, 'a', 4}, {9}, bytes.Repeat([]byte{0, 8, 0, 0, 0, 15}, 300)} {
 		f.Add(steps)
 	}
 	f.Fuzz(func(t *testing.T, steps []byte) {
 		const first = "12345678"
-		blocks := feed.AppendStoredBlock(append(new(feed.Window).AppendBlock(nil, []byte(first)), 1), steps)
+		blocks := feed.AppendStoredBlock(append(new(feed.Window).AppendBlock(nil, []byte(first), feed.Subject{}), 1), steps)
 		read, err := io.ReadAll(feed.Decompress(bytes.NewReader(blocks)))
 		require.LessOrEqual(t, len(read), len(first)+feed.WindowBytes)
 		if err != nil {

@@ -50,7 +50,11 @@ func TestMessagesOfABrowserMatchTheGoldenFile(t *testing.T) {
 	add("delivered", (&feed.Frame{Sections: []feed.Section{{Kind: feed.Delivered, Table: "t", Key: "\xff", Token: "ctx"}}}).Append(nil))
 
 	var window feed.Window
-	add("differences", window.AppendBlock(window.AppendBlock(window.AppendBlock(nil, []byte("one 1, two 2")), []byte("two 2, one 1!")), []byte("one 3, two 2")))
+	var blocks []byte
+	for _, contents := range []string{"one 1, two 2", "two 2, one 1!", "one 3, two 2"} {
+		blocks = window.AppendBlock(blocks, []byte(contents), feed.Subject{})
+	}
+	add("differences", blocks)
 
 	context := backend.JoinContext([]byte("tag\xff"), []byte{partial.FullToken, 0xfb, 0xff})
 	add("narrowed", []byte(partial.Narrow(context)))

@@ -10,6 +10,9 @@ package feed
 // contents of all earlier blocks of this kind. A block has a position there, which starts at 0 and advances with each
 // byte that is produced. The shift is added to it before a copy, and so is 0 where a field has merely changed its value.
 //
+// A block copies only from blocks about the same key. Otherwise somebody who shares a document with Anna, and sees the size of
+// her traffic, could type guesses at her private notes, and see which of them shorten her next block.
+//
 // Package patch looks only for long matches, and has a checksum. DEFLATE with a dictionary saves as much, but a core
 // would need a compressor for each connection, and a browser cannot be given a dictionary.
 
@@ -31,18 +34,30 @@ const (
 )
 
 // Window is what both ends of a feed remember of its blocks of differences. The zero value is that of a new feed.
-type Window struct{ recent []byte }
+type Window struct {
+	recent []byte
+	// Only the sender uses these. The last numOfSubject bytes are about subject.
+	subject      Subject
+	numOfSubject int
+}
+
+// Subject is the only key of which a block has entries.
+type Subject struct{ Table, Key string }
 
 // AppendBlock appends the next block of differences. It must have at most WindowBytes.
-func (w *Window) AppendBlock(b, contents []byte) []byte {
+func (w *Window) AppendBlock(b, contents []byte, subject Subject) []byte {
+	if subject != w.subject {
+		w.subject, w.numOfSubject = subject, 0
+	}
 	steps := w.appendSteps(make([]byte, 0, len(contents)/2), contents)
 	w.add(contents)
+	w.numOfSubject = min(w.numOfSubject+len(contents), len(w.recent))
 	return AppendStoredBlock(append(b, differencesMark), steps)
 }
 
 func (w *Window) appendSteps(b, contents []byte) []byte {
 	var latest [1 << hashBits]uint16 // the last position of each hash
-	for i := 0; i+minCopyBytes <= len(w.recent); i++ {
+	for i := w.firstOfSubject(); i+minCopyBytes <= len(w.recent); i++ {
 		latest[hashOfStart(w.recent[i:])] = uint16(i)
 	}
 	done, position := 0, 0
@@ -68,6 +83,8 @@ func (w *Window) appendSteps(b, contents []byte) []byte {
 	return b
 }
 
+func (w *Window) firstOfSubject() int { return len(w.recent) - w.numOfSubject }
+
 func hashOfStart(b []byte) uint32 {
 	const goldenRatio = 2654435761 // Knuth's multiplicative hash
 	return binary.LittleEndian.Uint32(b) * goldenRatio >> (32 - hashBits)
@@ -75,6 +92,9 @@ func hashOfStart(b []byte) uint32 {
 
 // matchAt returns how many of the first bytes of b the window has at a position.
 func (w *Window) matchAt(position int, b []byte) (n int) {
+	if position < w.firstOfSubject() {
+		return 0
+	}
 	for position+n < len(w.recent) && n < len(b) && w.recent[position+n] == b[n] {
 		n++
 	}

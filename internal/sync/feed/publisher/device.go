@@ -98,7 +98,7 @@ func (c *connection) deliverToDevice(d delivery, f *feed.Frame) {
 			s = s.withSiblingHashes
 		}
 		if sub := c.tables.active[s.table.name]; c.tables.has(s.table) && s.hasAny(sub.table.Access.Read) {
-			sharedFrom := c.out.prepareFor(s.forDevices, sub.table.Access.Read)
+			sharedFrom := c.out.prepareFor(s, sub.table.Access.Read)
 			selected, n := s.partsFor(sub.table.Access, c.device.fetchesLarge, sub.getsPatches(d, s), sharedFrom)
 			parts, changes, sub.token = append(parts, selected...), changes+n, s.forDevices.token
 		}

@@ -97,12 +97,18 @@ func (s *section) hasAny(keys access.Keys) bool {
 		slices.ContainsFunc(keys.Prefixes, func(prefix string) bool { return s.forDevices.runOf(prefix).numSpans() > 0 })
 }
 
-// hasEdit reports whether one of the keys has a span with isEdit.
-func (d *deviceSection) hasEdit(keys access.Keys) bool {
-	return slices.ContainsFunc(feed.PrefixesOf(keys), func(prefix string) bool {
+// onlyEditedKey reports whether the spans of the keys are all of one key, and one of them has isEdit.
+func (d *deviceSection) onlyEditedKey(keys access.Keys) (key string, isEdit bool) {
+	for _, prefix := range feed.PrefixesOf(keys) {
 		r := d.runOf(prefix)
-		return slices.ContainsFunc(d.spans[r.from:r.to], func(s span) bool { return s.isEdit })
-	})
+		for _, s := range d.spans[r.from:r.to] {
+			if key != "" && s.key != key {
+				return "", false
+			}
+			key, isEdit = s.key, isEdit || s.isEdit
+		}
+	}
+	return key, isEdit
 }
 
 func (d *deviceSection) runOf(prefix string) run {

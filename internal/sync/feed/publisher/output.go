@@ -20,8 +20,10 @@ type output struct {
 	compresses, hasChanges bool
 	// window is nil unless a device reads blocks of differences.
 	window *feed.Window
-	// hasEdits says that such a device has got a span with isEdit since the last flush.
-	hasEdits bool
+	// edited is the key of the edits that such a device has got since the last flush, if any. hasOthers says that it has also
+	// got something else, which must not enter the window.
+	edited    feed.Subject
+	hasOthers bool
 	// hidesAddresses is that of the Client.
 	hidesAddresses bool
 	// err is the sink's first error. Nothing is written after it.
@@ -34,6 +36,7 @@ func (o *output) write(f *feed.Frame, sections ...[]byte) {
 	for _, s := range sections {
 		bytes += len(s)
 	}
+	o.hasOthers = o.hasOthers || bytes > 0
 	o.writeStart(f, bytes)
 	for i := 0; i < len(sections) && o.err == nil; i++ {
 		_, o.err = o.buffer.Write(sections[i])
@@ -45,6 +48,7 @@ func (o *output) writeStart(f *feed.Frame, bytes int) {
 	if o.err != nil {
 		return
 	}
+	o.hasOthers = o.hasOthers || len(f.Sections) > 0
 	if o.buffer == nil {
 		o.buffer, _ = o.publisher.buffers.Get().(*bufio.Writer) // the pool has no other type
 		if o.buffer.Reset(o.sink); o.compresses {
@@ -86,6 +90,6 @@ func (o *output) flush() error {
 	o.publisher.buffers.Put(o.buffer)
 	o.buffer = nil
 	o.hasChanges = false
-	o.hasEdits = false
+	o.edited, o.hasOthers = feed.Subject{}, false
 	return o.err
 }

@@ -36,13 +36,21 @@ func sizeOf(parts []part) (bytes int) {
 
 // prepareFor notes that some keys of a section are about to be written, and returns the size from which their entries are
 // compressed for all devices. Small edits take less as differences from what this device has got before.
-func (o *output) prepareFor(s *deviceSection, keys access.Keys) (sharedFrom int) {
-	if o.window == nil || !s.hasEdit(keys) {
+func (o *output) prepareFor(s *section, keys access.Keys) (sharedFrom int) {
+	if o.window == nil {
 		return minSharedBytes
 	}
-	o.hasEdits = true
+	key, isEdit := s.forDevices.onlyEditedKey(keys)
+	subject := feed.Subject{Table: s.table.name, Key: key}
+	if isFirstOrSame := o.edited == (feed.Subject{}) || o.edited == subject; !isEdit || !isFirstOrSame {
+		o.hasOthers = true
+		return minSharedBytes
+	}
+	o.edited = subject
 	return maxEditBytes
 }
+
+func (o *output) hasOnlyEdits() bool { return o.edited != (feed.Subject{}) && !o.hasOthers }
 
 // writeParts is write for a device's live frame.
 func (o *output) writeParts(f *feed.Frame, parts []part) {
@@ -70,8 +78,8 @@ func (o *output) writeBlocks(blocks []byte) error {
 type compressingWriter struct{ out *output }
 
 func (w compressingWriter) Write(p []byte) (n int, err error) {
-	if w.out.hasEdits && len(p) <= feed.WindowBytes {
-		return len(p), w.out.writeBlocks(w.out.window.AppendBlock(nil, p))
+	if w.out.hasOnlyEdits() && len(p) <= feed.WindowBytes {
+		return len(p), w.out.writeBlocks(w.out.window.AppendBlock(nil, p, w.out.edited))
 	}
 	if w.out.hasChanges && len(p) < minOwnBytes {
 		return len(p), w.out.writeBlocks(feed.AppendStoredBlock(make([]byte, 0, len(p)+binary.MaxVarintLen16), p))
