@@ -122,8 +122,12 @@ func describeGap(gap continuous.Gap) string {
 	if !gap.To.IsZero() {
 		period += " up to " + continuous.FormatTime(gap.To)
 	}
-	return fmt.Sprintf("this state may lack the changes%s to: %s. A key that has not changed since is as it was before, even if it was deleted",
+	text := fmt.Sprintf("this state may lack the changes%s to: %s. A key that has not changed since is as it was before, even if it was deleted",
 		period, shell.JoinList(subjects))
+	if len(gap.Files) > 1 { // a definition is stored twice
+		text += ". If one of these tables was created or altered then, check that it exists, and has the right options"
+	}
+	return text
 }
 
 // expectFollower keeps a new server from running without a backup unnoticed.
@@ -165,6 +169,8 @@ func explainReading(err error) error {
 		hint = "have the bucket's service bring back the archived files, which 'kvnode backup verify DESTINATION' lists, and try again"
 	case errors.Is(err, continuous.ErrLostMarks):
 		hint = lostMarksHint(strconv.FormatUint(bad.Number(), 10))
+	case errors.Is(err, continuous.ErrLostPositions):
+		hint = "pass the time of an intact state from 'kvnode backup verify DESTINATION' with --at"
 	case errors.Is(err, continuous.ErrDamagedValue):
 		hint = "restore all other keys with --skip-damaged"
 	case errors.Is(err, continuous.ErrLatestMembers):

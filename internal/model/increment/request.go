@@ -101,12 +101,25 @@ type TablePosition struct {
 	// Definition is a hash of the table's definition, and Horizon its Record.Horizon. Release 0.4.0 sets neither.
 	Definition uint64 `cbor:"6,keyasint,omitempty"`
 	Horizon    int64  `cbor:"7,keyasint,omitempty"`
+	// IsDefinitionNew makes the next increment repeat the definition, so that one bad file does not lose it.
+	IsDefinitionNew bool `cbor:"8,keyasint,omitempty"`
 }
 
 func (p TablePosition) equals(q TablePosition) bool {
-	isSameTable := p.ID == q.ID && p.HistoryID == q.HistoryID && p.Definition == q.Definition
+	isSameTable := p.ID == q.ID && p.HistoryID == q.HistoryID && p.Definition == q.Definition && p.IsDefinitionNew == q.IsDefinitionNew
 	hasSameKeys := bytes.Equal(p.Log, q.Log) && p.Rules == q.Rules && p.Horizon == q.Horizon
 	return isSameTable && hasSameKeys && maps.Equal(p.History, q.History)
+}
+
+// WithNewDefinitionsOf is for the position after an increment that is not stored. The definitions that it has repeated must
+// be repeated again.
+func (p Position) WithNewDefinitionsOf(before Position) Position {
+	p.Tables = maps.Clone(p.Tables)
+	for name, t := range p.Tables {
+		t.IsDefinitionNew = t.IsDefinitionNew || before.Tables[name].IsDefinitionNew
+		p.Tables[name] = t
+	}
+	return p
 }
 
 // MarksPosition counts the marks that one incarnation of a node has learned of.

@@ -63,12 +63,13 @@ func (w *Writer) Since(name, id string) (_ TablePosition, isKnown bool) {
 func (w *Writer) BeginTable(t Table, next TablePosition) error {
 	next.ID, next.HistoryID = t.ID, t.HistoryID
 	next.Definition = Hash([]any{t.Definition, t.HistoryID})
+	since, _ := w.Since(t.Definition.Name, t.ID)
+	next.IsDefinitionNew = since.Definition != next.Definition
 	w.Summary.Position.Tables[t.Definition.Name] = next
 	w.Summary.Position.Definitions += next.Definition
 	w.Summary.HasChanges = w.Summary.HasChanges || t.IsWhole
 	w.table, w.isTableOmitted = t, true
-	since, _ := w.Since(t.Definition.Name, t.ID)
-	if mayBeIdle := !t.IsWhole && since.Definition == next.Definition; mayBeIdle && w.Request.OmitsIdle {
+	if mayBeIdle := !t.IsWhole && !next.IsDefinitionNew && !since.IsDefinitionNew; mayBeIdle && w.Request.OmitsIdle {
 		return nil
 	}
 	return w.includeTable()

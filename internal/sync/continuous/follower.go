@@ -106,7 +106,7 @@ func (f *Follower) Round(ctx context.Context) error {
 		// An older sibling could still take the place of the last entry, but not that of its successor.
 		err = f.append(ctx, a, isFull)
 	default:
-		f.position = a.summary.Position
+		f.position = a.summary.Position.WithNewDefinitionsOf(f.position)
 	}
 	f.noteOnlyInFull(a.summary.OnlyInFull)
 	if f.end.isIntact() && !errors.Is(err, ErrStandby) {

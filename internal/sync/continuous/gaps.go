@@ -3,8 +3,9 @@ package continuous
 // Reading the streams of a state, and with Selection.SkipsDamaged all of them that can be read.
 //
 // An increment has the whole state of each key that it names. Without it, a key that has changed again is right, and any
-// other is as it was before. The same is true of a table's definition, so a table that was created in it and has been idle
-// since is missing. Without a full backup, the generation before it takes its place, because the increments of both
+// other is as it was before. A table's definition is in the increment in which it has changed, and in the next. Only
+// without both does an idle table have its earlier options, or is a new one missing.
+// Without a full backup, the generation before it takes its place, because the increments of both
 // form one series.
 
 import (

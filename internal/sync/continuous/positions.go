@@ -8,6 +8,7 @@ package continuous
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/kvnode/kvnode/internal/model/increment"
@@ -18,6 +19,9 @@ const (
 	maxInlineTables = 8
 	numBaseCopies   = 2
 )
+
+// ErrLostPositions accompanies a FileError that Selection.SkipsDamaged cannot skip: a dropped table could come back.
+var ErrLostPositions = errors.New("both copies of the list of tables are bad")
 
 // positions is by the table's name.
 type positions = map[string]increment.TablePosition
@@ -79,7 +83,10 @@ func (d Destination) loadPositions(ctx context.Context, e *entry) (err error) {
 			return err
 		}
 	}
-	return err
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrLostPositions, err)
+	}
+	return nil
 }
 
 // maybeLoadPositions is loadPositions for those who can do without them. It ignores nil.

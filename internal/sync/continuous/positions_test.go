@@ -67,7 +67,9 @@ func TestAnIncrementDoesNotGrowWithIdleTables(t *testing.T) {
 	bytesBeside := func(numIdle int) (n int) {
 		inBubble(t, func(w *world) {
 			w.addTables(numIdle)
-			w.edit(w.follower(), "k", "first")
+			for _, value := range []string{"the full backup", "the definitions again", "a base without new definitions"} {
+				w.edit(w.follower(), "k", value)
+			}
 			before, restarted := w.store.totalBytes(), w.follower()
 			for i := range 20 {
 				w.edit(restarted, "k", strconv.Itoa(i))
@@ -131,6 +133,24 @@ func TestAnOptionThatOnlyAFullBackupHasSeenIsNotRestored(t *testing.T) {
 	})
 }
 
+func TestOneBadIncrementLosesNoTableAndNoOption(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(w *world) {
+		w.addTables(20)
+		f := w.follower()
+		w.edit(f, "k", "1")
+		w.edit(f, "k", "2")
+		w.node.others["t001"] = otherTable{id: "1", options: kv.TableOptions{Schema: "new"}}
+		w.node.others["t002"], w.node.others["new"] = otherTable{id: "recreated"}, otherTable{id: "1"}
+		w.edit(f, "k", "3")
+		require.NoError(t, f.Round(w.t.Context()), "it stores nothing")
+		w.edit(f, "k", "4")
+		w.edit(f, "k", "5")
+		w.store.damage(w.store.entry(3), removal)
+		require.Equal(t, w.node.others, must(w.restoreOthers(continuous.Selection{SkipsDamaged: true})))
+	})
+}
+
 func TestALostChangeOfOptionsIsReported(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(w *world) {
@@ -166,8 +186,9 @@ func TestTheBaseOfPositionsSurvivesOneBadCopy(t *testing.T) {
 		require.True(t, verified.IsLatestIntact)
 
 		w.store.damage(copies[1], removal)
-		_, err := w.restoreOthers(continuous.Selection{})
+		_, err := w.restoreOthers(continuous.Selection{SkipsDamaged: true})
 		require.ErrorIs(t, err, kv.ErrBadBackup)
+		require.ErrorIs(t, err, continuous.ErrLostPositions)
 		require.Zero(t, must(w.cfg.Destination.Verify(w.t.Context())).LatestIntact)
 
 		w.edit(w.follower(), "k", "3")
