@@ -12,6 +12,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -144,7 +145,7 @@ func (u *bulk) undoGroup(ctx context.Context) error {
 		return err
 	}
 	u.group, u.cursor.IsLastPass = last.ID, true
-	return u.visit(ctx, u.asked.Key)
+	return u.retryAndFinish(ctx, u.try(ctx, u.asked.Key))
 }
 
 func (u *bulk) undoPage(ctx context.Context) error {
@@ -195,24 +196,39 @@ func (u *bulk) tryAll(ctx context.Context, keys []string, numWorkers int, deadli
 	all := make([]outcome, len(keys))
 	var numTaken atomic.Int64
 	var mustStop atomic.Bool
-	var workers sync.WaitGroup
-	for range numWorkers {
-		workers.Go(func() {
-			for !mustStop.Load() {
-				i := int(numTaken.Add(1)) - 1
-				if i >= len(keys) {
-					return
-				}
-				done, err := u.undoKey(ctx, keys[i])
-				all[i] = outcome{keys[i], done, err}
-				if endsPage(err) || time.Now().After(deadline) {
-					mustStop.Store(true)
-				}
+	runWorkers(numWorkers, func() {
+		for !mustStop.Load() {
+			i := int(numTaken.Add(1)) - 1
+			if i >= len(keys) {
+				return
 			}
+			all[i] = u.try(ctx, keys[i])
+			if endsPage(all[i].err) || time.Now().After(deadline) {
+				mustStop.Store(true)
+			}
+		}
+	})
+	return all[:min(len(all), int(numTaken.Load()))]
+}
+
+// runWorkers waits for n concurrent calls of work. If one panics, so does the caller, whose request then fails instead of the node.
+func runWorkers(n int, work func()) {
+	var workers sync.WaitGroup
+	var failure atomic.Pointer[string]
+	for range n {
+		workers.Go(func() {
+			defer func() {
+				if p := recover(); p != nil {
+					failure.Store(new(fmt.Sprintf("%v\n%s", p, debug.Stack())))
+				}
+			}()
+			work()
 		})
 	}
 	workers.Wait()
-	return all[:min(len(all), int(numTaken.Load()))]
+	if p := failure.Load(); p != nil {
+		panic(*p)
+	}
 }
 
 // endsPage reports whether an error is not a matter of one key.
@@ -229,7 +245,7 @@ func (u *bulk) finishAll(ctx context.Context, all []outcome, deadline time.Time)
 		case i > 0 && time.Now().After(deadline):
 			err = errBusy // the next page begins with this key
 		default:
-			err = u.visit(ctx, o.key)
+			err = u.retryAndFinish(ctx, o)
 		}
 		if err == nil {
 			continue
@@ -252,13 +268,19 @@ func (u *bulk) listWritten(beyond []outcome) {
 	}
 }
 
-// visit undoes a key, and finishes it.
-func (u *bulk) visit(ctx context.Context, key string) error {
-	o := outcome{key: key}
-	o.err = u.retryIfBusy(ctx, func() (err error) {
-		o.done, err = u.undoKey(ctx, key)
-		return err
+// try makes one attempt on a key.
+func (u *bulk) try(ctx context.Context, key string) outcome {
+	done, err := u.undoKey(ctx, key)
+	return outcome{key, done, err}
+}
+
+// retryAndFinish follows the first attempt on a key.
+func (u *bulk) retryAndFinish(ctx context.Context, o outcome) error {
+	err := u.retryAfter(ctx, o.err, func() error {
+		o = u.try(ctx, o.key)
+		return o.err
 	})
+	o.err = err
 	return u.finish(o)
 }
 
@@ -283,7 +305,11 @@ func (u *bulk) finish(o outcome) error {
 
 // retryIfBusy repeats an attempt on one key if somebody has just edited that.
 func (u *bulk) retryIfBusy(ctx context.Context, try func() error) error {
-	err := try()
+	return u.retryAfter(ctx, try(), try)
+}
+
+// retryAfter continues retryIfBusy after a first attempt with the outcome err.
+func (u *bulk) retryAfter(ctx context.Context, err error, try func() error) error {
 	for attempt := 1; errors.Is(err, errBusy) && attempt < maxAttempts; attempt++ {
 		if err := u.catchUp(ctx); err != nil {
 			return err

@@ -108,3 +108,9 @@ func TestBulkUndoListsWhatItHasWrittenBeyondAFailure(t *testing.T) {
 func TestLargeHistoriesAreUndoneOneAtATime(t *testing.T) {
 	require.Equal(t, 1, numWorkers(t.Context(), []summary{{Bytes: 500}, {Bytes: maxKeyBytes}, {Bytes: 500}}))
 }
+
+func TestAPanicOfAWorkerReachesTheRequest(t *testing.T) {
+	t.Parallel()
+	defer func() { require.Contains(t, recover(), "a damaged entry") }()
+	runWorkers(3, func() { panic("a damaged entry") })
+}
