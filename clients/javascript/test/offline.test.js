@@ -227,7 +227,7 @@ scenario("large values pass a link that cuts every response, and small edits of 
 
 scenario("a return after a long absence costs what has changed", async ({ remote, browser, store, table, reconnect }) => {
   const documents = (seed) => Array.from({ length: 2000 }, (_, i) => [`card/${i}`, { lane: i % 5, text: noise(60, `${seed}/${i}`).join("") }]);
-  // The flag before the last three bytes of the request within the opening asks for a comparison, as an old token would.
+  // The fourth byte from the end of the opening's request asks for a comparison, as an old token would.
   const withComparison = (body) => body.with(2 + body[1] - 4, 1);
   browser.intercept = (path, send, { body }) => send(path === "/v1/feed" && { body: withComparison(body) });
   const cost = async (change) => {

@@ -257,7 +257,7 @@ export class Follower {
 
   /** @param {Section} section */
   async #applySection(section) {
-    const { kind, table, items } = section;
+    const { kind, table } = section;
     if (kind === BEGIN) return this.#begin(section);
     const draft = this.drafts.get(table);
     need(draft);
@@ -269,6 +269,11 @@ export class Follower {
 
     if (kind === SYNCED) this.#endCatchUp(draft);
     if (kind === BUCKET) await this.#emptyBucket(draft, section.bucket);
+    await this.#applyItems(draft, section);
+  }
+
+  /** @type {(draft: Draft, section: Section) => Promise<void>} */
+  async #applyItems(draft, { kind, items }) {
     for (let item of items) {
       await this.#yieldToPage();
       const { key, forms, reference } = item;

@@ -284,6 +284,8 @@ export class Leader {
     }
     if (name && (name !== this.database.meta.user || login !== known)) {
       await this.transact("sync", ({ meta }) => Object.assign(meta, { user: name, login }));
+      // The issuer has been renamed. The node has ignored the report in the feed's request, which had the old name.
+      if (name !== owner) this.#connection?.requestSync();
     }
     await storeAuthor(this, identity, token);
     // A feed keeps the rights of its token. After the user has joined a team, the next feed has that team's keys.
