@@ -163,7 +163,8 @@ func (ps *persister) whenSaved(batch uint64, do func(failed error)) {
 	}
 }
 
-// maxFrameDelay is the age of a batch up to which mutations wait for its end. A slow disk must not slow replication.
+// maxFrameDelay is the age of a batch up to which mutations wait for its end. If the disk is slower, the next step sends
+// them, at the latest with the next tick.
 const maxFrameDelay = 5 * time.Millisecond
 
 // delaysMutations reports whether the mutations in the outboxes should wait for the end of the batch in progress. Their
