@@ -188,16 +188,21 @@ func (s *store) refresh(keys []string) []Event {
 			events = append(events, s.alignLocked(name)...)
 		}
 	}
-	affected := s.affectedTablesLocked(keys)
-	s.alignExpiryRulesLocked(affected)
-	s.alignMergeModesLocked(affected)
-	events = append(events, s.alignChecksLocked(affected)...)
-	if len(s.caches.list()) > 0 || slices.ContainsFunc(affected, (*table).evicts) {
-		s.alignCachesLocked()
-	}
+	events = append(events, s.alignSettingsLocked(s.affectedTablesLocked(keys))...)
 	s.wakeIndexer() // conflicts may resolve differently
 	s.inviteLocked()
 	s.noteContentLocked(len(s.facts.Markers) > 0)
+	return events
+}
+
+// alignSettingsLocked gives open tables what their options and handlers imply.
+func (s *store) alignSettingsLocked(tables []*table) []Event {
+	s.alignExpiryRulesLocked(tables)
+	s.alignMergeModesLocked(tables)
+	events := s.alignChecksLocked(tables)
+	if len(s.caches.list()) > 0 || slices.ContainsFunc(tables, (*table).evicts) {
+		s.alignCachesLocked()
+	}
 	return events
 }
 

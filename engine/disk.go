@@ -484,14 +484,17 @@ func (sh *sharedState) writeBatch(d Disk, changes []DiskChange) error {
 		return d.Write(changes)
 	}
 	defer sh.store.unwrittenEdits.removeFirst(len(queued))
-	var all []history.Edits
+	all, histories := make([]history.Edits, 0, len(queued)), map[*table]*history.Table{}
 	for _, logged := range queued {
 		t := sh.store.openAt(logged.p.id.Table, logged.p.id.Epoch)
 		isOpen := t != nil && t.parts[logged.p.id.Index] == logged.p
 		if !isOpen || !t.keepsHistory() {
 			continue
 		}
-		some := history.Edits{Table: sh.historyOf(t)}
+		if histories[t] == nil {
+			histories[t] = sh.historyOf(t)
+		}
+		some := history.Edits{Table: histories[t], Edits: make([]history.Edit, 0, len(logged.edits))}
 		for i := range logged.edits {
 			some.Edits = append(some.Edits, sh.historyEdit(t, &logged.edits[i]))
 		}

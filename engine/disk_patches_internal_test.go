@@ -3,10 +3,10 @@ package engine
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -159,7 +159,7 @@ func TestEditsDuringABackfillLeaveNoPatchOfAnotherBase(t *testing.T) {
 	f, random, want := withDocuments(t, nil, "a", "b"), rand.New(rand.NewPCG(1, 2)), map[string]string{}
 	editAll := func() {
 		for i := range 12 {
-			key := fmt.Sprint(i)
+			key := strconv.Itoa(i)
 			if want[key] == "" {
 				want[key] = randomText(random, backfillBytes/3)
 			}

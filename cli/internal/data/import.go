@@ -65,8 +65,7 @@ func (sh *commands) putFrom(c *cli.Context, opts []rest.WriteOption) error {
 		}
 		bar := sh.newImportCounter(c, source)
 		entries := layout.entries(&shell.CountingReader{Reader: source, Bar: bar})
-		// The notes on another database's export count all that has been parsed.
-		if sh.isRegularFile(c, source) && layout.peer == nil {
+		if sh.mayReadAhead(c, source, layout) {
 			entries = layout.readAhead(entries)
 		}
 		err := errors.Join(b.read(entries), source.Close())
@@ -119,13 +118,14 @@ func (sh *commands) newImportCounter(c *cli.Context, source io.Reader) *shell.Co
 	return sh.NewByteCounter("importing", size)
 }
 
-// isRegularFile reports whether the source of an import never waits for a writer.
-func (sh *commands) isRegularFile(c *cli.Context, source io.Reader) bool {
+// mayReadAhead reports whether the source of an import never waits for a writer. The notes on another database's export
+// would count the rows that were only parsed.
+func (sh *commands) mayReadAhead(c *cli.Context, source io.Reader, l *layout) bool {
 	if c.String("from") == "-" {
 		source = sh.Stdin
 	}
 	_, isFile := shell.SizeOf(source)
-	return isFile
+	return isFile && l.peer == nil
 }
 
 // open opens the file given by --from.

@@ -1,5 +1,7 @@
 package replica
 
+import "slices"
+
 // arenaBytes is enough for some hundred small writes. A larger batch amortizes its allocations anyway.
 const arenaBytes = 256 << 10
 
@@ -23,7 +25,7 @@ func (a *Arena) Take(b []byte) []byte {
 	if room := a.Room(); len(b) > 0 && len(b) <= cap(room) && &b[0] == &room[:1][0] {
 		a.used = a.used[:len(a.used)+len(b)]
 	}
-	return b[:len(b):len(b)]
+	return slices.Clip(b)
 }
 
 // Reset frees the room for the next batch.

@@ -13,7 +13,8 @@ import (
 )
 
 // undoneInBulk returns an edit of Ben's, and a bulk undo of it.
-func (w *world) undoneInBulk(key string) []Edit {
+func (w *world) undoneInBulk() []Edit {
+	const key = "k"
 	before := string(w.values[key])
 	edit, undo := w.editOfBen(key, "-1"), w.edit(key, before)
 	at := tickOf(edit.Accepted)
@@ -28,7 +29,7 @@ func TestPageReadsNoMoreOfALongHistoryThanOfAShortOne(t *testing.T) {
 	for i, numRows := range []int{150, 600} {
 		w := newSerialWorld(t, 1)
 		n := w.nodes[0]
-		edits := append([]Edit{w.edit("k", "0")}, w.undoneInBulk("k")...)
+		edits := append([]Edit{w.edit("k", "0")}, w.undoneInBulk()...)
 		for range numRows {
 			w.table.Now = w.table.Now.Add(time.Hour)
 			for j := range editsPerRow {
@@ -74,7 +75,7 @@ func TestBulkUndosAreFoundAlsoIfTheSummaryCannotListThem(t *testing.T) {
 	n := w.nodes[0]
 	n.commit(w.edit("k", "0"))
 	for i := range maxListedUndos + 2 {
-		n.commit(w.undoneInBulk("k")...)
+		n.commit(w.undoneInBulk()...)
 		n.requireUndoneInBulk("k", i+1)
 	}
 }
@@ -83,7 +84,7 @@ func TestSampleOfListedBulkUndosOpens(t *testing.T) {
 	const path = "testdata/bulk_undos.json"
 	w := newWorld(t, 2)
 	writer, n := w.nodes[0], w.nodes[1]
-	edits := append([]Edit{w.edit("k", "0")}, w.undoneInBulk("k")...)
+	edits := append([]Edit{w.edit("k", "0")}, w.undoneInBulk()...)
 	if _, err := os.Stat(path); err != nil && *rewrite {
 		writer.commit(edits...)
 		rows, err := json.Marshal(writer.rows)
@@ -95,19 +96,19 @@ func TestSampleOfListedBulkUndosOpens(t *testing.T) {
 	require.NoError(t, json.Unmarshal(rows, &n.rows))
 	writer.isDown = true
 	require.Equal(t, &[]ID{edits[2].ID}, n.store.newBatch().open(&w.table, "k").BulkUndos)
-	n.commit(w.undoneInBulk("k")...)
+	n.commit(w.undoneInBulk()...)
 	n.requireUndoneInBulk("k", 2)
 }
 
 func TestFurtherBulkUndoDoesNotHideOneThatTheSummaryLacks(t *testing.T) {
 	w := newWorld(t, 1)
 	n := w.nodes[0]
-	n.commit(append([]Edit{w.edit("k", "0")}, w.undoneInBulk("k")...)...)
+	n.commit(append([]Edit{w.edit("k", "0")}, w.undoneInBulk()...)...)
 	require.NoError(t, n.store.update(w.table.ID, func(b *batch) {
 		k := b.open(&w.table, "k")
 		k.BulkUndos = nil // as version 0.4.0 stores it
 		k.save()
 	}))
-	n.commit(w.undoneInBulk("k")...)
+	n.commit(w.undoneInBulk()...)
 	n.requireUndoneInBulk("k", 2)
 }
