@@ -224,7 +224,7 @@ func (a *application) connect(ctx context.Context) error {
 }
 
 func (a *application) save(ctx context.Context) (figures, error) {
-	const saves = 50
+	const saves = 1000 // the log grows in steps of 128 KiB, which would dominate the bytes of a few
 	m := appMeter{application: a, err: a.connect(ctx)}
 	before, beforeErr := bytesToStorage(a.site.pids())
 	for range saves {

@@ -33,7 +33,7 @@ func largeDocumentTrials(o options) []trial {
 	trials := slices.Concat(
 		editing{size: size, documents: o.keys(16), steps: o.keys(150)}.trials("100k-spread", diskSystem),
 		editing{size: size, documents: 1, steps: o.keys(50)}.trials("100k-hot", diskSystem),
-		editing{size: size, documents: o.keys(200), steps: o.keys(150)}.diskTrials("100k-disk"),
+		editing{size: size, documents: o.keys(200), steps: o.keys(500)}.diskTrials("100k-disk"),
 		editing{size: size, documents: o.keys(16), steps: o.keys(60)}.absentTrials("100k-absent"),
 	)
 	for i := range trials {
