@@ -33,7 +33,7 @@ build: ## Build bin/kvnode.
 	$(GO) build -o bin/kvnode ./cmd/kvnode
 
 .PHONY: dist
-dist: ## Build binaries for five systems, .deb, .rpm and checksums into dist/ (TARGETS=linux/amd64 for one).
+dist: ## Build binaries for five systems, .deb, .rpm, the clients' packages and checksums into dist/ (TARGETS=linux/amd64, javascript or python for one).
 	packaging/dist.sh $(TARGETS)
 
 .PHONY: clean

@@ -514,7 +514,7 @@ steps:
     run: internal/dev/scripts/clients.sh
     needs: [build]
     packages: [npm, python3-mypy, python3-build, python3-pip, python3-setuptools, python3-wheel]
-    inputs: {tests: [./internal/sync/device/queue], files: [clients]}
+    inputs: {tests: [./internal/sync/device/queue], files: [clients, packaging/clients.sh]}
     limit: 20m
 
   - name: tutorial
@@ -674,9 +674,10 @@ steps:
   - name: dist
     about: Build binaries and packages for Linux and Windows, and in a release also for macOS.
     in: [long]
-    run: make dist TARGETS="linux/amd64 windows/amd64"
-    release: make dist TARGETS="linux/amd64 darwin/arm64 windows/amd64"
-    inputs: {programs: [./cmd/kvnode], files: [packaging, internal/dev/tools/nfpm, internal/dev/tools/roots, docs, CHANGELOG.md, LICENSE, README.md]}
+    run: make dist TARGETS="linux/amd64 windows/amd64 javascript python"
+    release: make dist TARGETS="linux/amd64 darwin/arm64 windows/amd64 javascript python"
+    packages: [npm, python3-build, python3-setuptools, python3-wheel]
+    inputs: {programs: [./cmd/kvnode], files: [packaging, clients/javascript, clients/python, internal/dev/tools/nfpm, internal/dev/tools/roots, docs, CHANGELOG.md, LICENSE, README.md]}
     limit: 80m
 
   - name: deb

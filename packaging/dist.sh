@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# Builds what a release consists of into dist/: static binaries, a .deb and an .rpm for each Linux, the image's CA certificates, and
-# SHA256SUMS. The binaries have the number in cli/internal/version, and Go adds the commit.
+# Builds what a release consists of into dist/: static binaries, a .deb and an .rpm for each Linux, the image's CA certificates, the
+# packages of the clients, and SHA256SUMS.
+# The binaries have the number in cli/internal/version, and Go adds the commit.
 # packaging/package-version.sh makes the packages' version from both.
 #
-# Usage: packaging/dist.sh [OS/ARCH...]     all five by default
+# Usage: packaging/dist.sh [OS/ARCH...] [javascript] [python]     all five and both clients by default
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source internal/dev/scripts/lib.sh
@@ -24,7 +25,7 @@ build() {
 }
 
 need go git shasum
-(($# > 0)) || set -- linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64
+(($# > 0)) || set -- linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 javascript python
 COMMIT=$(git rev-parse HEAD) || fail "the commit comes from git: build in a clone"
 VERSION=$(packaging/package-version.sh)
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
@@ -32,6 +33,11 @@ export VERSION SOURCE_DATE_EPOCH
 rm -rf dist
 mkdir dist
 packaging/roots.sh dist
-for target; do build "${target%/*}" "${target#*/}"; done
+for target; do
+	case $target in
+	javascript | python) packaging/clients.sh dist "$target" ;;
+	*) build "${target%/*}" "${target#*/}" ;;
+	esac
+done
 cd dist
 shasum -a 256 kvnode* | tee SHA256SUMS

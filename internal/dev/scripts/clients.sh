@@ -38,36 +38,22 @@ example() {
 build_javascript() {
 	cd "$WORK/javascript"
 	check "JavaScript: install the tools" npm ci --prefer-offline --ignore-scripts
-	check "JavaScript: check types and build" npm pack
 	cp -r test "$WORK/app"
 	echo '{"type": "module"}' >"$WORK/app/package.json"
-	check "JavaScript: install" npm install --offline --prefix "$WORK/app" "$PWD"/kvnode-*.tgz
+	install_as_documented JavaScript clients/javascript/README.md "$WORK/app" npm_config_offline=true
 	check "JavaScript: the declarations catch mistakes" "${TSC[@]}" --strict "$WORK/app/types.test.ts"
 	# Up to here, the package has had to do without its optional peers.
 	cp -r node_modules/{yjs,y-protocols,lib0} "$WORK/app/node_modules"
 	check "JavaScript: the declarations for Yjs" "${TSC[@]}" --strict --skipLibCheck "$WORK/app/yjs-types.test.ts"
 	ln -s "$PWD"/node_modules/{react,react-dom,happy-dom} "$WORK/app/node_modules"
 	check "JavaScript: the declarations for React" "${TSC[@]}" --strict "$WORK/app/react-types.test.ts"
-	install_from_git
 	check_sdk_types
 }
 
-# Runs the README's command against a repository that has the client where this one has it.
-install_from_git() {
-	local repository=$WORK/repository project=$WORK/from-git command
-	mkdir -p "$repository/clients/javascript" "$project"
-	tar -c -C "$WORK/javascript" --exclude node_modules --exclude types --exclude '*.tgz' --exclude '*.wasm' --exclude generated . | tar -x -C "$repository/clients/javascript"
-	cp -r "$WORK/plugins" "$repository"
-	git -C "$repository" init --quiet
-	git -C "$repository" add .
-	git -C "$repository" -c user.name=test -c user.email=test@example.com commit --quiet --message client
-	command=$(blocks "$ROOT/clients/javascript/README.md" Install)
-	command=${command/https:*.git/file://$repository}
-	[[ $command == *"file://$repository "* ]] || fail "JavaScript: the README's command has no git URL"
-	cd "$project"
-	echo '{}' >package.json
-	check "JavaScript: install from git" env TMPDIR="$WORK" npm_config_prefer_offline=true sh -c "$command"
-	check "JavaScript: git gives the same package" diff -r node_modules/kvnode "$WORK/app/node_modules/kvnode"
+# install_as_documented CLIENT PAGE FOLDER ENV...: run the page's command in a folder that has the packages.
+install_as_documented() {
+	cp "$WORK"/dist/* "$3"
+	check "$1: install" env -C "$3" "${@:4}" sh -ec "$(blocks "$ROOT/$2" Install)"
 }
 
 # Checks the handler SDK's declarations against new projects, the README and an example.
@@ -100,8 +86,7 @@ build_python() {
 	check "Python: check types" "$PYTHON" -m mypy --strict --enable-incomplete-feature=Unpack \
 		python/src python/generate.py python/tests/typing_check.py
 	check "Python: the blocking client is up to date" "$PYTHON" python/generate.py --check
-	check "Python: build" "$PYTHON" -m build --no-isolation --outdir dist python
-	check "Python: install" "$PYTHON" -m pip install --no-index --target site dist/*.whl
+	install_as_documented Python clients/python/README.md "$WORK" PATH="$(dirname "$PYTHON"):$PATH" PIP_NO_INDEX=1 PIP_TARGET=site
 	check "Python: the package is marked as typed" test -f site/kvnode/py.typed
 }
 
@@ -140,12 +125,9 @@ test_both_python_clients() {
 	together test_python test_asyncio
 }
 
+mkdir "$WORK/dist"
+for client in javascript python; do packaging/clients.sh "$WORK/dist" "$client"; done
 tar -c -C clients --exclude node_modules --exclude types --exclude '*.tgz' . | tar -x -C "$WORK"
-# Packing takes the handlers from ../../plugins.
-cp --parents plugins/examples/{jsonmerge,textmerge}/*.wasm "$WORK"
-mkdir "$WORK/clients"
-mv "$WORK/javascript" "$WORK/clients"
-ln -s clients/javascript "$WORK/javascript"
 together build_javascript build_python
 
 start_node a --ready-wait 10ms --data "$WORK/data"

@@ -29,7 +29,7 @@ build_page() {
 	save_files docs/start/offline-app.md
 	save_files "$PAGE"
 	vite=$(jq -r .devDependencies.vite clients/browsers/package.json)
-	check "pack the JavaScript client" npm pack --pack-destination "$WORK" ./clients/javascript
+	packaging/clients.sh "$WORK" javascript
 	check "the tutorial's project" npm install --prefix "$WORK/page" "vite@$vite" "$WORK"/kvnode-*.tgz
 	commands=$(blocks "$PAGE" "Build the page")
 	check "build the page" env -C "$WORK/page" bash -ec "${commands/oidc-client-ts idb-keyval/oidc-client-ts@3.5.0 idb-keyval@6.3.0}"
