@@ -44,9 +44,20 @@ func topics() []topic {
 	}
 }
 
+// firstCommands are what a newcomer types, in this order.
+func firstCommands() []string {
+	return []string{
+		"kvnode start",
+		"kvnode table create carts --documents",
+		`kvnode put carts alice '{"pears":2}'`,
+		"kvnode get carts alice",
+	}
+}
+
 func mainPage(p *page, app *cli.App) {
 	p.section("NAME", app.Name+" - "+app.Usage)
 	p.section("USAGE", app.UsageText)
+	p.commandLines("TO BEGIN", firstCommands()...)
 	p.heading("COMMANDS")
 	p.list(byTopic(commandItems(app.Commands)))
 	p.heading("GLOBAL OPTIONS")

@@ -14,18 +14,16 @@ import (
 	"github.com/kvnode/kvnode/internal/dev/test/testsize"
 )
 
-// TestTheCommandsOfTheReadmeWorkInOneSequence follows the README from its cluster to its transactions.
-// It causes a conflict for the installed handler, kills all nodes, starts them again with the same
-// commands, and reads both kinds of table.
+// TestTheCommandsOfTheReadmeWorkInOneSequence follows the README from its single node to its cluster. It causes a conflict
+// for the installed handler. It kills all nodes, starts them again with the same commands, and reads both kinds of table.
 func TestTheCommandsOfTheReadmeWorkInOneSequence(t *testing.T) {
 	testsize.SkipUnlessFull(t)
 	t.Parallel()
 	readme, err := os.ReadFile(filepath.Join("..", "README.md"))
 	require.NoError(t, err)
-	_, text, found := strings.Cut(string(readme), "## Start a cluster")
-	require.True(t, found)
+	text := regexp.MustCompile(`(?s)## Run a node.*## Work offline`).FindString(string(readme))
 	for _, change := range [][2]string{
-		{`(?m)^kvnode start --name a .*`, "$0 --http 127.0.0.1:7070 --route 127.0.0.1:6222"},
+		{`(?m)^kvnode start( --name a .*)?$`, "$0 --http 127.0.0.1:7070 --route 127.0.0.1:6222"},
 		{`(?m)^kvnode start .*`, "$0 &"},
 		{`(?m)^kvnode plugin check`, "$0 --runs 1"}, // the tests of package project do more
 	} {
@@ -34,21 +32,26 @@ func TestTheCommandsOfTheReadmeWorkInOneSequence(t *testing.T) {
 		text = pattern.ReplaceAllString(text, change[1])
 	}
 	starts := regexp.MustCompile(`(?m)^kvnode start .*\n`).FindAllString(text, -1)
-	require.Len(t, starts, 3)
+	require.Len(t, starts, 4)
 	// A reader takes longer to type the next command than the nodes take to find each other.
-	const awaitCluster = "for addr in 127.0.0.1:7071 127.0.0.1:7072 127.0.0.1:7070; do kvnode cluster health --addr $addr --wait 1m || exit; done\n"
-	text = strings.Replace(text, starts[2], starts[2]+awaitCluster, 1)
+	const (
+		awaitNode    = "kvnode cluster health --wait 1m || exit\n"
+		awaitCluster = "for addr in 127.0.0.1:7071 127.0.0.1:7072 127.0.0.1:7070; do kvnode cluster health --addr $addr --wait 1m || exit; done\n"
+		killAll      = "kill -KILL $(jobs -p); wait\n"
+	)
+	text = strings.NewReplacer(starts[0], starts[0]+awaitNode, starts[3], starts[3]+awaitCluster).Replace(text)
+	single, cluster, _ := strings.Cut(text, "## Start a cluster")
 
-	runBlocks(t, goEnvironment(t)+withoutJQ(text+"```sh"+`
+	runBlocks(t, goEnvironment(t)+withoutJQ(single+"```sh"+`
 cd "$HOME"
 kvnode put tasks t '{"status":"open"}'
 seen=$(kvnode get tasks t --output json | jq -r .context)
 kvnode put tasks t '{"status":"done"}' --context "$seen"
-kvnode put tasks t '{"status":"started","n":1}' --context "$seen" --addr 127.0.0.1:7071
-kill -KILL $(jobs -p); wait
-`)+strings.Join(starts, "")+awaitCluster+"```\n```console"+`
+kvnode put tasks t '{"status":"started","n":1}' --context "$seen"
+`)+killAll+starts[0]+awaitNode+"```\n```console"+`
 $ kvnode get tasks t
 {"status":"done","n":1}
+`+"```\n```sh\n"+killAll+"```\n"+cluster+"\n```sh\n"+killAll+strings.Join(starts[1:], "")+awaitCluster+"```\n```console"+`
 $ kvnode get bank bob
 30
 `+"```")

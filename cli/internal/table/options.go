@@ -21,7 +21,10 @@ const unchanged = "unchanged"
 // describeKinds returns the description of 'table create', which lists the kinds.
 func describeKinds() string {
 	var text strings.Builder
-	text.WriteString("For JSON that people edit, begin with --documents.\n\n")
+	text.WriteString("Most tables need one of these:\n" +
+		"  --documents           JSON that people edit, merged field by field\n" +
+		"  --handler PLUGIN      any values, merged by your own handler\n" +
+		"  --consistency strong  transactions, and no conflicts\n\n")
 	text.WriteString("A table's kind is permanent. To change it later, copy the keys to a new table with 'kvnode table copy'.")
 	for _, kind := range kinds.All() {
 		if kind == kind.Base() {
