@@ -24,8 +24,13 @@ func TestEveryGuaranteeHasTestsThatExist(t *testing.T) {
 			t.Errorf("testdata/guarantees.txt: %s: there is no test %s", guarantee, name)
 		}
 	}
-	documented := captures(`(?m)^- \*\*(.+?)\.\*\*`, prose(t, "docs/reference/guarantees.md"))
+	documented := captures(`(?m)^- \*\*(.+?)\.\*\*`, prose(t, "engine/GUARANTEES.md"))
 	require.ElementsMatch(t, append(documented, "Not guaranteed"), slices.Collect(maps.Keys(tested)))
+
+	_, table, _ := strings.Cut(prose(t, "docs/reference/guarantees.md"), "\n| Kind |")
+	inManual := captures(`\*\*(.+?)\.\*\*`, table)
+	require.NotEmpty(t, inManual)
+	require.Subset(t, documented, inManual, "the manual promises only what has tests")
 }
 
 // declaredTests returns the names of all tests and fuzz targets in the repository, and the files of JavaScript tests.
