@@ -50,7 +50,7 @@ func checkChanges(t *testing.T, s *source, step stepTypes) {
 	for _, r := range c.rows {
 		for _, change := range r.mayChange {
 			if !r.changes[change] && change != "anything" && change != "nothing" {
-				t.Errorf("%s change no %s: remove that from the architecture page", r.patterns, change)
+				t.Errorf("%s change no %s: remove that from engine/README.md", r.patterns, change)
 			}
 		}
 	}
@@ -58,7 +58,7 @@ func checkChanges(t *testing.T, s *source, step stepTypes) {
 
 func readRows(t *testing.T) (rows []*row) {
 	t.Helper()
-	page, err := os.ReadFile(repository + "docs/internals/architecture.md")
+	page, err := os.ReadFile(repository + "engine/README.md")
 	require.NoError(t, err)
 	_, table, hasTable := strings.Cut(string(page), "| Files | Subject | May change |\n|---|---|---|\n")
 	require.True(t, hasTable)
@@ -165,14 +165,14 @@ func (c changeFinder) isComponent(name string) bool {
 func (c changeFinder) check(f function, calls []*ast.Ident) {
 	r := c.rowOf(f.file)
 	if r == nil {
-		c.report(f.Pos(), "this file has no row on the architecture page")
+		c.report(f.Pos(), "this file has no row in engine/README.md")
 		return
 	}
 	for _, call := range calls {
 		for _, change := range c.changesOf(f, call) {
 			r.changes[change] = true
 			if !slices.Contains(r.mayChange, change) && !slices.Contains(r.mayChange, "anything") {
-				c.report(call.Pos(), "%s changes %s, which the architecture page does not allow this file", call.Name, change)
+				c.report(call.Pos(), "%s changes %s, which engine/README.md does not allow this file", call.Name, change)
 			}
 		}
 	}

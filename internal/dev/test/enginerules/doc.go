@@ -1,5 +1,5 @@
 // Package enginerules has the test that enforces the rules of package engine, which
-// docs/internals/architecture.md states:
+// engine/README.md states:
 //
 //   - A layer names nothing of those above it: the store, the shared state, the step, the API.
 //   - Only the step, the event loop and the Driver use the step's state.
