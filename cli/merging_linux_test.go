@@ -17,7 +17,7 @@ const onOneNode = "```sh\nkvnode start --name a --data data --http 127.0.0.1:707
 func TestMergingWorksAsTheManualDescribes(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	t.Parallel()
-	for _, name := range []string{"guides/conflicts.md", "guides/three-way.md", "guides/documents.md", "guides/modelling.md", "guides/schemas.md", "start/choosing-a-table.md"} {
+	for _, name := range []string{"guides/conflicts.md", "guides/three-way.md", "guides/documents.md", "guides/schemas.md", "start/choosing-a-table.md"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			text, err := os.ReadFile(filepath.Join("..", "docs", name))

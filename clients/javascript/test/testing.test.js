@@ -28,7 +28,7 @@ async function runInProject(code, variables) {
 }
 
 test("the manual's test passes, whatever the developer's own settings are", LIMIT, async () => {
-  const [, code] = /```js\n(.*?)```/s.exec(readFileSync("docs/guides/testing.md", "utf8"));
+  const [, code] = /## Test your application\n.*?```js\n(.*?)```/s.exec(readFileSync("docs/guides/browser.md", "utf8"));
   const settings = { KVNODE_TOKEN_FILE: "missing", KVNODE_USERS: "missing", KVNODE_MAX_MEMORY: "nonsense" };
   assert.match(await runInProject(code, settings), /pass 1/);
   assert.deepEqual(readdirSync(temporary), []);

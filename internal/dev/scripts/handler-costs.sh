@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Prints the table "What each language costs" of docs/guides/handlers.md: one merge of two values of 100 kB and their base.
+# Prints the table "What each language costs" of plugins/sdk/README.md: one merge of two values of 100 kB and their base.
 #
 # Usage: internal/dev/scripts/handler-costs.sh     it needs the tools that the steps "orders" and "platform" install
 # KVNODE names a binary to measure; by default one is built.
