@@ -15,7 +15,7 @@ import (
 
 func TestTheCommandsForUsersOfRedisAndEtcdWorkAsThePageHasThem(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile(filepath.Join("..", "docs", "guides/command-line.md"))
+	page, err := os.ReadFile(filepath.Join("..", "docs", "guides/clients.md"))
 	require.NoError(t, err)
 	_, table, _ := strings.Cut(string(page), "## Coming from Redis or etcd")
 	commands := regexp.MustCompile("`kvnode ([^`]+)`").FindAllStringSubmatch(table, -1)

@@ -8,5 +8,10 @@ import (
 
 func TestContentTablesWorkAsTheManualDescribes(t *testing.T) {
 	t.Parallel()
-	require.Contains(t, runPage(t, "guides/content-tables.md"), "node a-0-255 of cluster")
+	runPage(t, "guides/content-tables.md")
+}
+
+func TestThePlainAPIWorksAsItsPageDescribes(t *testing.T) {
+	t.Parallel()
+	require.Contains(t, runPage(t, "../internal/features/content/README.md"), "node a-0-255 of cluster")
 }

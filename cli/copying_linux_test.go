@@ -21,11 +21,11 @@ func TestCopyCatchesUpAfterTheReaderOfItsOutputHasExited(t *testing.T) {
 		"```\n")
 }
 
-// TestCopyingWorksAsTheManualDescribes runs docs/guides/copying.md with two clusters, and then the
+// TestCopyingWorksAsTheManualDescribes runs docs/guides/import.md with two clusters, and then the
 // examples in the help. A command with --follow gets a signal as soon as it is following.
 func TestCopyingWorksAsTheManualDescribes(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile(filepath.Join("..", "docs", "guides/copying.md"))
+	page, err := os.ReadFile(filepath.Join("..", "docs", "guides/import.md"))
 	require.NoError(t, err)
 	const setup = "```sh\n" +
 		"kvnode start --name a --http 127.0.0.1:7070 --route 127.0.0.1:6222 --ready-wait 1ms &\n" +

@@ -14,8 +14,10 @@ import (
 func TestTheGuidesWorkAtOneNode(t *testing.T) {
 	t.Parallel()
 	testsize.SkipUnlessFull(t)
-	const setup = "```sh\nkvnode start --name a --data data --http 127.0.0.1:7070 --route 127.0.0.1:6222 --ready-wait 100ms &\n```\n"
-	for _, name := range []string{"writing", "reading", "updates", "expiry", "watching", "import", "strong-tables", "owned-tables"} {
+	root, err := filepath.Abs("..")
+	require.NoError(t, err)
+	setup := "```sh\nln -s '" + root + "/plugins'\nkvnode start --name a --data data --http 127.0.0.1:7070 --route 127.0.0.1:6222 --ready-wait 100ms &\n```\n"
+	for _, name := range []string{"keys", "strong-tables"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			page, err := os.ReadFile(filepath.Join("..", "docs", "guides", name+".md"))

@@ -43,7 +43,7 @@ func TestOperationsTasksWorkAsTheManualDescribes(t *testing.T) {
 		quorum  = task{"operations/recovery.md", "Recover from a lost majority"}
 		restore = task{"operations/recovery.md", "Restore onto new machines"}
 		upgrade = task{"operations/upgrading.md", "Upgrade a cluster"}
-		shards  = []task{{"guides/shards.md", "Create a sharded table"}, {"guides/shards.md", "Choose key groups"}, {"guides/shards.md", "See and steer the shards"}, remove}
+		shards  = []task{{"guides/strong-tables.md", "Shards"}, remove}
 	)
 	// Starting a cluster takes most of the time, so the short run chains several tasks on one.
 	short := [][]task{{restart, upgrade, shrink, grow, free}}
@@ -66,14 +66,8 @@ func TestTheRedisPageWorksWithRedisCLI(t *testing.T) {
 	runPage(t, "guides/redis.md")
 }
 
-func TestThePageOnConflictsInRedisTablesWorks(t *testing.T) {
+func TestTheDetailsOfRedisTablesWork(t *testing.T) {
 	t.Parallel()
 	testsize.SkipUnlessFull(t)
-	runPage(t, "guides/redis-conflicts.md")
-}
-
-func TestTheMigrationPageWorksWithRedis(t *testing.T) {
-	t.Parallel()
-	testsize.SkipUnlessFull(t)
-	runPage(t, "guides/redis-migration.md")
+	runPage(t, "../internal/features/redis/README.md")
 }

@@ -100,7 +100,6 @@ scenarios() {
 
 test_javascript() {
 	example JavaScript js "$WORK/app/example.js" node
-	example Locks js "$WORK/app/example.js" node docs/guides/client-tasks.md
 	scenarios JavaScript BRIDGE="$WORK/app/bridge.js"
 	example Use js "$WORK/app/readme.js" node clients/javascript/README.md
 	local file
@@ -109,9 +108,9 @@ test_javascript() {
 
 test_python() {
 	local heading
-	for heading in Python asyncio "Save a person's edit"; do example "$heading" python "$WORK/example.py" "$PYTHON"; done
-	for heading in "Store and repeat a save" "List and undo edits" Locks "Elect a leader" "Resolve conflicts" "Manage a table"; do
-		example "$heading" python "$WORK/example.py" "$PYTHON" docs/guides/client-tasks.md
+	for heading in Python "Save a person's edit" Locks; do example "$heading" python "$WORK/example.py" "$PYTHON"; done
+	for heading in asyncio "Store and repeat a save" "List and undo edits" "Elect a leader" "Resolve conflicts" "Manage a table"; do
+		example "$heading" python "$WORK/example.py" "$PYTHON" clients/python/README.md
 	done
 	scenarios Python -u BRIDGE -u ASYNCIO
 	check "Python: its own tests" "$PYTHON" -m unittest discover -v clients/python/tests
