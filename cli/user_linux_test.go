@@ -82,6 +82,11 @@ func TestThePageOnSecurityWorksAndNoSecretIsLogged(t *testing.T) {
 	require.NotRegexp(t, `kvn_|correct horse|\$2a\$|PRIVATE`, log)
 }
 
+func TestTheExampleOfAUsersFileIsValid(t *testing.T) {
+	t.Parallel()
+	runPage(t, "../cli/internal/user/README.md")
+}
+
 func TestThePageOnSpacesWorks(t *testing.T) {
 	t.Parallel()
 	runPage(t, "guides/spaces.md")

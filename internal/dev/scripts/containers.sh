@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds the image with buildah, and runs its root filesystem as the Compose file and the Kubernetes manifests describe.
-# It reads the command lines, variables, mounts, probes and hooks from those files, and runs the commands of docs/operations/containers.md
+# It reads the command lines, variables, mounts, probes and hooks from those files, and runs the commands of packaging/kubernetes/README.md
 # with an imitation of kubectl. Each container gets a network namespace with a new address on every start, and dnsmasq serves the names.
 # internal/dev/scripts/containers/scenarios.sh has the scenarios.
 #

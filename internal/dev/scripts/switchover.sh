@@ -10,6 +10,17 @@ source internal/dev/scripts/lib.sh
 
 readonly PAGE=$PWD/docs/operations/routes.md PORTS=(7070 7071 7072) VALUE=confidential RATE=300
 
+# Starts three nodes without a secret, with the files that the manual's commands expect.
+start_cluster() {
+	local node i=0
+	for node in a b c; do
+		printf 'name: %s\ndata: %s\nhttp: 127.0.0.1:%d\nroute: 127.0.0.1:%d\n' "$node" "$node" $((7070 + i)) $((6222 + i)) >"$node.yaml"
+		kvnode start --config "$node.yaml" --join 127.0.0.1:6222,127.0.0.1:6223,127.0.0.1:6224 2>"$node.log" &
+		echo $! >"$node.pid"
+		i=$((i + 1))
+	done
+}
+
 # follow HEADING: do what the manual says there.
 follow() {
 	local commands
@@ -84,7 +95,7 @@ check_results() {
 main() {
 	local port
 	local -a writers=()
-	follow "A cluster to try it on"
+	start_cluster >>commands.log 2>&1
 	await 30 "three nodes have plain routes" all has_routes plain
 	kvnode table create load >>commands.log 2>&1
 	for port in "${PORTS[@]}"; do

@@ -1,7 +1,7 @@
 # The scenarios. Those for Kubernetes share a cluster, and each leaves it with three healthy nodes.
 # shellcheck shell=bash
 
-readonly MANUAL=$PWD/docs/operations/containers.md
+readonly MANUAL=$PWD/packaging/kubernetes/README.md
 
 # follow HEADING: run the commands that the manual shows there.
 follow() {
