@@ -76,7 +76,7 @@ func TestGeneratedPageOfCommands(t *testing.T) {
 	t.Parallel()
 	var p generatedPage
 	p.paragraph("# Commands")
-	p.paragraph("`kvnode help COMMAND` prints the same text. [The command line](../guides/command-line.md) explains what all commands share.")
+	p.paragraph("`kvnode help COMMAND` prints the same text. [The command line](../guides/clients.md#command-line) explains what all commands share.")
 	options := regexp.MustCompile(`(?ms)^OPTIONS:\n.*^EXAMPLES:`)
 	for _, command := range slices.Sorted(slices.Values(cli.Commands())) {
 		help, _, code := run(t, append(strings.Fields(command), "--help"))

@@ -21,8 +21,9 @@ const nodeUrl = `http://${addresses[7070]}`, delayedUrl = await startDelay(nodeU
 const tutorial = readFileSync(repositoryFile("docs/start/offline-app.md"), "utf8")
   .replace(/\b(7070|6222|5173)\b/g, (port) => addresses[port].split(":")[1])
   .replace(`url: "${nodeUrl}"`, `url: "${delayedUrl}"`)
-  .replace("~/kvnode", repositoryFile(""));
+  .replace("~/kvnode/dist", scratch);
 assert.ok(tutorial.includes(delayedUrl));
+execFileSync(repositoryFile("packaging/clients.sh"), [scratch, "javascript"]);
 
 // The versions are those that these tests have locked.
 const { devDependencies } = JSON.parse(readFileSync(new URL("package.json", import.meta.url), "utf8"));

@@ -1,4 +1,4 @@
-# Create the Secret first; see docs/operations/containers.md#create-the-secret.
+# Create the Secret first; see packaging/kubernetes/README.md#create-the-secret.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -44,7 +44,7 @@ kind: StatefulSet
 metadata:
   name: kvnode
 spec:
-  # Read docs/operations/containers.md#scale-down before you lower this number.
+  # Read packaging/kubernetes/README.md#scale-down before you lower this number.
   replicas: 3
   serviceName: kvnode-nodes
   # Nodes start together, so that none serves without the others' data. Updates still go one by one.

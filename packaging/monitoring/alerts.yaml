@@ -72,7 +72,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Strong tables have no leader, or no working copy on this node. Look for a network split first.
-          runbook_url: https://github.com/kvnode/kvnode/blob/main/docs/operations/recovery.md#strong-tables-do-not-respond
+          runbook_url: https://github.com/kvnode/kvnode/blob/main/docs/operations/recovery.md#recover-from-a-lost-majority
 
       - alert: KvnodeFrequentLeaderChanges
         expr: sum without (instance, pod) (increase(kvnode_leader_changes_total{group="main"}[15m])) > 3
@@ -96,7 +96,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A shard cannot lose another node.
-          runbook_url: https://github.com/kvnode/kvnode/blob/main/docs/operations/recovery.md#a-shard-is-at-risk
+          runbook_url: https://github.com/kvnode/kvnode/blob/main/docs/operations/recovery.md#recover-lost-shards
 
       - alert: KvnodeDiskFailed
         expr: kvnode_disc_works == 0

@@ -20,8 +20,8 @@ func (sh *commands) restoreCommand() *cli.Command {
 		Name: "restore", Usage: "restore tables and plugins from a backup", ArgsUsage: "FILE [TABLE...]",
 		Description: "Use '-' as FILE for stdin. Nothing is written until the node has received and verified the whole backup. Each table " +
 			"is restored whole or left as it was, also if the restore is interrupted, and clients use the old table until the new one is " +
-			"complete. Only --merge writes into a table in place. If a plugin is already installed, its name still refers to the same " +
-			"module afterwards.\n\n" +
+			"complete. Repeat an interrupted restore if you used --merge, if a table has a history or --evict, or if there was no room " +
+			"for both copies. If a plugin is already installed, its name still refers to the same module afterwards.\n\n" +
 			"If a table exists and is empty, it is filled only if its options match those in the backup. Without --replace, writes that " +
 			"clients make during the restore are not lost. An eventual table keeps them, and the restore of a strong table fails with " +
 			"not_empty. You need --replace to restore a Redis table over a table of another type, or the other way round.\n\n" +

@@ -1,7 +1,7 @@
 // Package textruns hides the runs of typed text from whatever should see only a document's data.
 //
 // A page keeps the IDs of a string's characters in a member beside it, as in {"note":"Hi","note~":"RUNS"}. Only pages
-// and json-merge use them; docs/reference/formats.md defines them. A member x~ is runs only if all of this is true:
+// and json-merge use them; testdata/FORMATS.md defines them. A member x~ is runs only if all of this is true:
 //
 //   - The object has one member x, which is a string with the rule prose, and one member x~.
 //   - The value has the form of runs, without escapes and within their bound.

@@ -1823,7 +1823,7 @@ paths:
       operationId: openFeed
       summary: Follow tables as a read replica
       description: >-
-        The bodies are binary; docs/reference/device-protocol.md describes those of a device.
+        The bodies are binary; internal/sync/feed/README.md describes those of a device.
         The feed has only the tables that the user may read. A node that is not ready refuses it with `not_ready`.
         A device's feed is compressed, has no empty frames, and also has the keys that rights on prefixes grant.
       parameters:
@@ -1888,7 +1888,7 @@ paths:
       operationId: getFeedEntries
       summary: Fetch up to 256 large entries of one table
       description: >-
-        Only for the feed's user and keys. The body is binary; docs/reference/device-protocol.md describes it.
+        Only for the feed's user and keys. The body is binary; internal/sync/feed/README.md describes it.
       parameters:
         - {name: id, in: path, required: true, description: The ID in the feed's first frame, schema: {type: string}}
       requestBody:
@@ -1957,7 +1957,7 @@ paths:
       operationId: checkLost
       summary: Ask which entries of a device the cluster has lost, or recover one
       description: >-
-        See docs/reference/device-protocol.md. Asking about an entry needs the right to read its key, and recovering it the right
+        See internal/sync/feed/README.md. Asking about an entry needs the right to read its key, and recovering it the right
         to write it.
       requestBody:
         required: true
@@ -2021,7 +2021,7 @@ paths:
       operationId: push
       summary: Deliver the pending writes of a device
       description: >-
-        The bodies are binary; see docs/reference/device-protocol.md. A request with the header `Replica-Feed` is forwarded to the
+        The bodies are binary; see internal/sync/feed/README.md. A request with the header `Replica-Feed` is forwarded to the
         node that serves that feed. Each write is authorized and answered separately, and counts
         once however often it is sent. The header `Keep-Expiry` says which writes keep their key's expiry time.
         With `Replica-Confirm: true`, the feed confirms the delivered writes without a sync.

@@ -8,7 +8,7 @@
 // A program that knows no runs changes only the string. The runs that still fit at its two ends keep their IDs, and the
 // text between them is anonymous. Its author is a hash of the string and the member, so all readers agree on it.
 //
-// docs/reference/formats.md defines the format. It is also in package textruns, and in the JavaScript client's runs.js.
+// testdata/FORMATS.md defines the format. It is also in package textruns, and in the JavaScript client's runs.js.
 #ifndef RUNS_H
 #define RUNS_H
 

@@ -1,4 +1,4 @@
-// The messages of a device's feed, and the hashes of a comparison. docs/reference/device-protocol.md describes them.
+// The messages of a device's feed, and the hashes of a comparison. internal/sync/feed/README.md describes them.
 
 import { concat, fromBase64, isEqual, toBase64 } from "../encoding.js";
 import { applySteps, encodeSteps } from "../patch.js";

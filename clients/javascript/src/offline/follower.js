@@ -1,5 +1,5 @@
 // The device's side of one feed. It reads the stored copy only through the functions that it is given.
-// It follows internal/sync/feed/follower in Go, and the rules of docs/reference/device-protocol.md.
+// It follows internal/sync/feed/follower in Go, and the rules of internal/sync/feed/README.md.
 //
 // Frames change a private draft of each table, which holds only its differences from the stored copy. A draft is first
 // published when its catch-up is complete and a later sync has been answered, and then after every frame.

@@ -1,4 +1,4 @@
-// The messages of a push. docs/reference/device-protocol.md describes them.
+// The messages of a push. internal/sync/feed/README.md describes them.
 
 import { MIN_PATCHED_BYTES } from "../patch.js";
 import { checksum, makePatch } from "./feed-codec.js";

@@ -1,4 +1,4 @@
-// The fields of the binary messages in docs/reference/device-protocol.md, and the form in which a device holds keys.
+// The fields of the binary messages in internal/sync/feed/README.md, and the form in which a device holds keys.
 
 import { concat, toBytes } from "../encoding.js";
 import { KvnodeError } from "../errors.js";

@@ -30,7 +30,7 @@ type typedByte struct {
 // A note is a string as a page that writes runs knows it.
 type note []typedByte
 
-// hashOfRun is the hash in docs/reference/formats.md. It continues from one part to the next.
+// hashOfRun is the hash in testdata/FORMATS.md. It continues from one part to the next.
 func hashOfRun(parts ...string) string {
 	hash := uint32(0x811c9dc5)
 	for _, part := range parts {

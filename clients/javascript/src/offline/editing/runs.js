@@ -1,5 +1,5 @@
 // A string whose characters have IDs, so that json-merge can tell who has typed what. The IDs are stored as runs in a
-// member beside the string; docs/reference/formats.md defines them, and runs.h of json-merge explains them.
+// member beside the string; testdata/FORMATS.md defines them, and runs.h of json-merge explains them.
 //
 // The format counts bytes of UTF-8. All positions in this file's interface are indexes of the string.
 

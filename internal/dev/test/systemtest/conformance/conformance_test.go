@@ -319,10 +319,10 @@ const pageHeader = `# Which verb works on which kind of table
 A verb has the same name, flags and errors on every kind of table. Where a kind lacks a verb, the call
 changes nothing and fails with the error ` + "`unsupported`: `ErrUnsupported`" + ` in Go, status 400 over HTTP, and exit
 code 2 on the command line. "Bad option" marks an option that the kind rejects. "One key group" means that all keys of the call must be in the same
-[key group](../guides/shards.md), or it fails with ` + "`bad_txn`" + `.
+[key group](../guides/strong-tables.md#shards), or it fails with ` + "`bad_txn`" + `.
 
 The method is that of ` + "`kvnode.Node`" + `. The column HTTP says whether the HTTP API has the verb too.
-An [owned table](../guides/owned-tables.md#writing) is an eventual table whose keys can only be put and deleted.
+An [owned table](../guides/read-replicas.md#owned-tables) is an eventual table whose keys can only be put and deleted.
 In a [Redis table](../guides/redis.md), a hash or a set cannot be updated or imported.
 
 `
