@@ -7,6 +7,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -41,7 +42,7 @@ func TestDifferencesGiveBackTheirContentsBetweenOtherBlocks(t *testing.T) {
 		if random.IntN(10) == 0 {
 			blocks = c.AppendBlocks(blocks, contents)
 		} else {
-			blocks = window.AppendBlock(blocks, contents, feed.Subject{Key: fmt.Sprint(random.IntN(50) == 0)})
+			blocks = window.AppendBlock(blocks, contents, feed.Subject{Key: strconv.FormatBool(random.IntN(50) == 0)})
 		}
 		want = append(want, contents...)
 	}
