@@ -677,7 +677,7 @@ steps:
     run: make dist TARGETS="linux/amd64 windows/amd64 javascript python"
     release: make dist TARGETS="linux/amd64 darwin/arm64 windows/amd64 javascript python"
     packages: [npm, python3-build, python3-setuptools, python3-wheel]
-    inputs: {programs: [./cmd/kvnode], files: [packaging, clients/javascript, clients/python, internal/dev/tools/nfpm, internal/dev/tools/roots, docs, CHANGELOG.md, LICENSE, README.md]}
+    inputs: {programs: [./cmd/kvnode], files: [packaging, clients/javascript, clients/python, internal/dev/tools/nfpm, internal/dev/tools/roots, docs, plugins/sdk, CHANGELOG.md, LICENSE, README.md]}
     limit: 80m
 
   - name: deb

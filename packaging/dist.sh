@@ -17,7 +17,7 @@ build() {
 	[[ $(go version -m "$binary") == *"vcs.revision=$COMMIT"* ]] || fail "$binary lacks its commit: build in a clone, not in a git worktree"
 	if [[ $os == linux ]]; then
 		for format in deb rpm; do
-			ARCH=$arch BINARY=$binary go tool -modfile=internal/dev/tools/nfpm/go.mod \
+			ARCH=$arch BINARY=$binary MANUAL=$WORK go tool -modfile=internal/dev/tools/nfpm/go.mod \
 				nfpm package --config packaging/nfpm.yaml --packager "$format" --target dist >/dev/null
 		done
 	fi
@@ -33,6 +33,10 @@ export VERSION SOURCE_DATE_EPOCH
 rm -rf dist
 mkdir dist
 packaging/roots.sh dist
+make_work_dir
+# The manual links to the notes beside the code, such as the guide to each language's handlers.
+git ls-files -z docs '*.md' plugins/sdk/{sdk,rules/rules,writes/writes}.go | tar -c --null -T - | tar -x -C "$WORK"
+chmod 755 "$WORK"
 for target; do
 	case $target in
 	javascript | python) packaging/clients.sh dist "$target" ;;

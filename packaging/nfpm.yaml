@@ -28,11 +28,8 @@ contents:
   - {dst: /usr/share/kvnode, type: dir}
   - {src: packaging/monitoring/alerts.yaml, dst: /usr/share/kvnode/alerts.yaml}
   - {src: packaging/monitoring/dashboard.json, dst: /usr/share/kvnode/dashboard.json}
-  - {dst: /usr/share/doc/kvnode, type: dir}
+  - {src: "${MANUAL}", dst: /usr/share/doc/kvnode, type: tree, expand: true}
   - {src: LICENSE, dst: /usr/share/doc/kvnode/copyright}
-  - {src: README.md, dst: /usr/share/doc/kvnode/README.md}
-  - {src: CHANGELOG.md, dst: /usr/share/doc/kvnode/CHANGELOG.md}
-  - {src: docs, dst: /usr/share/doc/kvnode/docs, type: tree}
 scripts:
   postinstall: packaging/postinstall.sh
   preremove: packaging/preremove.sh

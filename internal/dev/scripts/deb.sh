@@ -24,6 +24,7 @@ install_package() {
 	follow "Install a package"
 	[[ $(unit ActiveState) == inactive ]] || fail "the package starts the node by itself"
 	ok "installed: $(inside kvnode version)"
+	[[ -f $ROOT/usr/share/doc/kvnode/plugins/sdk/rust/README.md ]] || fail "the manual lacks the pages that it links to"
 	inside kvnode demo >"$WORK/demo.log" 2>&1 </dev/null || fail "the installed kvnode does not finish its demo"
 	ok "the installed kvnode merges the conflicts of its demo"
 	follow "Configure and start"
