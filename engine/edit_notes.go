@@ -62,6 +62,20 @@ func (sh *sharedState) keepsEditedValues(ctx context.Context, t *table) bool {
 // maxListedWithoutTurn is the size in bytes up to which listing changes is quicker than an end user's wait for a turn.
 const maxListedWithoutTurn = 32 << 10
 
+// listChanges calls the handler at the expense of the end user, if there is one.
+func (c valueChecker) listChanges(ctx context.Context, handler StampHandler, key string, base, value []byte) ([]fieldstamp.Change, error) {
+	if len(base)+len(value) > maxListedWithoutTurn {
+		endTurn, err := c.takeTurn(ctx)
+		if err != nil {
+			return nil, err
+		}
+		defer endTurn()
+	}
+	changes, fuel, err := handler.ListChanges(ctx, key, base, value)
+	c.charge(time.Duration(fuel / fuelPerNanosecond))
+	return changes, err
+}
+
 // listChanges asks the table's handler what a write changes. If that fails, the version gets no stamps.
 func (e *Engine) listChanges(ctx context.Context, t *table, w *replica.Write) {
 	mayEditErased := w.BaseCreated != 0 && w.BaseCreated < e.shared.erased(t, w.Key).Latest // which no handler may see
@@ -77,16 +91,7 @@ func (e *Engine) listChanges(ctx context.Context, t *table, w *replica.Write) {
 	if handler == nil {
 		return
 	}
-	checker := e.shared.checkerOf(ctx, t)
-	if len(base)+len(w.Value) > maxListedWithoutTurn {
-		endTurn, err := checker.takeTurn(ctx)
-		if err != nil {
-			return
-		}
-		defer endTurn()
-	}
-	changes, fuel, err := handler.ListChanges(ctx, w.Key, base, w.Value)
-	checker.charge(time.Duration(fuel / fuelPerNanosecond))
+	changes, err := e.shared.checkerOf(ctx, t).listChanges(ctx, handler, w.Key, base, w.Value)
 	if !e.shared.store.understands(level17) { // the key's home node may be older
 		changes = slices.DeleteFunc(changes, func(c fieldstamp.Change) bool { return c.Kind == fieldstamp.Edited })
 	}

@@ -235,15 +235,7 @@ func (s historySource) Stamper(ctx context.Context, h *history.Table, undone *hi
 	return historyStamper{
 		handler: func(stamps history.Stamps) history.Handler { return s.e.undoHandler(ctx, t, undone, stamps) },
 		listChanges: func(e *history.Edit) ([]fieldstamp.Change, error) {
-			checker := sh.checkerOf(ctx, t)
-			endTurn, err := checker.takeTurn(ctx)
-			if err != nil {
-				return nil, err
-			}
-			defer endTurn()
-			changes, fuel, err := handler.ListChanges(ctx, e.Key, e.Base, e.Value)
-			checker.charge(time.Duration(fuel / fuelPerNanosecond))
-			return changes, err
+			return sh.checkerOf(ctx, t).listChanges(ctx, handler, e.Key, e.Base, e.Value)
 		},
 	}
 }

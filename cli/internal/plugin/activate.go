@@ -111,8 +111,7 @@ func (sh *commands) pluginActivate(c *cli.Context) error {
 			return fmt.Errorf("activate %s for %s: %w", shell.Quoted(args[1]), shell.Quoted(args[0]), err)
 		}
 		if !a.Shadow {
-			sh.NoteMergedAgain(before, &record)
-			sh.WarnOfRemovedCheck(before, &record)
+			sh.ReportChangedHandler(before, &record)
 			sh.WarnIfOnlyFunctions(ctx, client, args[0], &record)
 			sh.noteHiddenDeletesOf(ctx, client, args[0], record)
 		}

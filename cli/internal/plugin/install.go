@@ -217,8 +217,7 @@ func (sh *commands) activateInstalled(c *cli.Context, client *rest.Client, in *i
 	defer cancel()
 	now, err := client.ActivateWith(ctx, t.Name, p.Name+"@"+p.SHA256, kv.Activation{Merge: mode, Config: in.config, Force: c.Bool("force")})
 	if err == nil {
-		sh.NoteMergedAgain(t, &now)
-		sh.WarnOfRemovedCheck(t, &now)
+		sh.ReportChangedHandler(t, &now)
 	}
 	return err
 }

@@ -43,9 +43,15 @@ func (w *TableWriter) HandlerConfigRow(name string, h kv.Handler) {
 	w.OptionalRow(name, config)
 }
 
-// NoteMergedAgain tells a user who has just changed a table's handler, its merge mode or its configuration
-// that this also applies to existing conflicts. before is the table as it was.
-func (sh *Shell) NoteMergedAgain(before kv.TableInfo, now *kv.Handler) {
+// ReportChangedHandler tells a user who has just changed a table's handler, its merge mode or its configuration
+// what else that changes. before is the table as it was.
+func (sh *Shell) ReportChangedHandler(before kv.TableInfo, now *kv.Handler) {
+	sh.noteMergedAgain(before, now)
+	sh.WarnOfRemovedCheck(before, now)
+}
+
+// noteMergedAgain says that a change of the handler also applies to existing conflicts.
+func (sh *Shell) noteMergedAgain(before kv.TableInfo, now *kv.Handler) {
 	was := before.Active
 	if was == nil || now == nil || before.Conflicts == 0 || was.SHA256 == now.SHA256 && was.Merge == now.Merge && was.Config == now.Config {
 		return

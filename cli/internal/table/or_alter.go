@@ -249,8 +249,7 @@ func (a *applier) alter(ctx context.Context) error {
 			})
 		}
 	}
-	a.sh.NoteMergedAgain(p.current, now.Active)
-	a.sh.WarnOfRemovedCheck(p.current, now.Active)
+	a.sh.ReportChangedHandler(p.current, now.Active)
 	if rest.LacksHandler(now) {
 		a.sh.warnMissingHandler(ctx, a.client, now)
 	}

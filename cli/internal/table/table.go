@@ -323,8 +323,7 @@ func (sh *commands) tableAlter(c *cli.Context) error {
 		if options.Evict != "" {
 			sh.warnNewEviction(before, info)
 		}
-		sh.NoteMergedAgain(before, info.Active)
-		sh.WarnOfRemovedCheck(before, info.Active)
+		sh.ReportChangedHandler(before, info.Active)
 		sh.noteAlteredHandler(ctx, client, info, options)
 		return nil
 	})
