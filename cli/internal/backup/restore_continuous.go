@@ -93,6 +93,12 @@ func (sh *commands) describeState(state *continuous.State) {
 		}
 		sh.Notef("kvnode: warning: %s", describeGap(gap))
 	}
+	if len(state.LostTables) > 0 {
+		sh.Notef("kvnode: warning: these tables are left out, because only the skipped files have them: %s", shell.JoinList(state.LostTables))
+	}
+	if len(state.LostOptions) > 0 {
+		sh.Notef("kvnode: warning: check the options, handlers and indexes of these tables, which are those of another time: %s", shell.JoinList(state.LostOptions))
+	}
 	if len(state.OnlyInFull) > 0 {
 		sh.Notef("kvnode: warning: sharded tables are as in the full backup of %s: %s", continuous.FormatTime(state.FullTime), shell.JoinList(state.OnlyInFull))
 	}
@@ -113,7 +119,7 @@ func describeGap(gap continuous.Gap) string {
 		subjects = append(subjects, "any new table")
 	}
 	if len(subjects) == 0 {
-		return "other files have all that was skipped"
+		return "other files have all keys that were skipped"
 	}
 	var period string
 	if !gap.From.IsZero() {
@@ -122,12 +128,8 @@ func describeGap(gap continuous.Gap) string {
 	if !gap.To.IsZero() {
 		period += " up to " + continuous.FormatTime(gap.To)
 	}
-	text := fmt.Sprintf("this state may lack the changes%s to: %s. A key that has not changed since is as it was before, even if it was deleted",
+	return fmt.Sprintf("this state may lack the changes%s to: %s. A key that has not changed since is as it was before, even if it was deleted",
 		period, shell.JoinList(subjects))
-	if len(gap.Files) > 1 { // a definition is stored twice
-		text += ". If one of these tables was created or altered then, check that it exists, and has the right options"
-	}
-	return text
 }
 
 // expectFollower keeps a new server from running without a backup unnoticed.

@@ -86,6 +86,9 @@ type Table struct {
 	IsWhole bool `cbor:"5,keyasint,omitempty"`
 }
 
+// DefinitionHash returns TablePosition.Definition.
+func (t Table) DefinitionHash() uint64 { return Hash([]any{t.Definition, t.HistoryID}) }
+
 // Summary ends an increment.
 type Summary struct {
 	Position Position `cbor:"1,keyasint"`

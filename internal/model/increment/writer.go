@@ -62,7 +62,7 @@ func (w *Writer) Since(name, id string) (_ TablePosition, isKnown bool) {
 // BeginTable starts a table. next is its position after this increment, without the IDs.
 func (w *Writer) BeginTable(t Table, next TablePosition) error {
 	next.ID, next.HistoryID = t.ID, t.HistoryID
-	next.Definition = Hash([]any{t.Definition, t.HistoryID})
+	next.Definition = t.DefinitionHash()
 	since, _ := w.Since(t.Definition.Name, t.ID)
 	next.IsDefinitionNew = since.Definition != next.Definition
 	w.Summary.Position.Tables[t.Definition.Name] = next

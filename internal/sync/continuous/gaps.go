@@ -3,8 +3,8 @@ package continuous
 // Reading the streams of a state, and with Selection.SkipsDamaged all of them that can be read.
 //
 // An increment has the whole state of each key that it names. Without it, a key that has changed again is right, and any
-// other is as it was before. A table's definition is in the increment in which it has changed, and in the next. Only
-// without both does an idle table have its earlier options, or is a new one missing.
+// other is as it was before. A table's definition is in the increment in which it has changed, and in the next, if
+// there is one. The positions have its hash, which shows whether an intact stream had the right one.
 // Without a full backup, the generation before it takes its place, because the increments of both
 // form one series.
 
@@ -169,7 +169,10 @@ func (r *backwardReader) finish(ctx context.Context) error {
 	wanted := newest.tablesWith(r.merger.wants)
 	isWhole := func(name string) bool { return s.tables[name] != nil && s.tables[name].seen == nil }
 	partial := slices.DeleteFunc(slices.Clone(wanted), isWhole)
-	if isExplained := len(r.runs)+len(r.lostFulls) > 0; len(partial) > 0 && !isExplained {
+	switch hasSkipped := len(r.runs)+len(r.lostFulls) > 0; {
+	case hasSkipped:
+		s.noteLostDefinitions(wanted, newest)
+	case len(partial) > 0:
 		return fmt.Errorf("%w: it has only the changes of table %s", kv.ErrBadBackup, partial[0])
 	}
 	for _, run := range r.runs {
@@ -188,6 +191,19 @@ func (r *backwardReader) finish(ctx context.Context) error {
 		s.Gaps = append(s.Gaps, Gap{To: r.fullTime, Tables: harmed, HasPlugins: r.merger.needsPlugins, Files: r.lostFulls})
 	}
 	return nil
+}
+
+// noteLostDefinitions compares some tables with what an entry says of them. A gap need not name such a table: a full backup
+// may have seen an option that was changed back before the next increment.
+func (s *State) noteLostDefinitions(tables []string, at *entry) {
+	for _, name := range tables {
+		switch t, hash := s.tables[name], at.Summary.Position.Tables[name].Definition; {
+		case t == nil:
+			s.LostTables = append(s.LostTables, name)
+		case hash != 0 && hash != t.DefinitionHash():
+			s.LostOptions = append(s.LostOptions, name)
+		}
+	}
 }
 
 // addGap describes a run that follows an entry, or nil if that is not known. Its marks are then read from their own files.

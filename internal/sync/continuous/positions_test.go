@@ -32,7 +32,7 @@ func (w *world) restoreOthers(selection continuous.Selection) (map[string]otherT
 		return nil, err
 	}
 	defer state.Close()
-	w.gaps = state.Gaps
+	w.gaps, w.lostTables, w.lostOptions = state.Gaps, state.LostTables, state.LostOptions
 	var backup bytes.Buffer
 	require.NoError(w.t, state.WriteArchive(w.t.Context(), &backup))
 	tables, name := map[string]otherTable{}, ""
@@ -113,15 +113,19 @@ func TestEachStateHasTheTablesOfItsTime(t *testing.T) {
 	})
 }
 
+func (w *world) alterDuringFull(name string) {
+	w.node.duringFull = func() func() {
+		was := w.node.others[name]
+		w.node.others[name] = otherTable{id: was.id, options: kv.TableOptions{Schema: "brief"}}
+		return func() { w.node.others[name] = was }
+	}
+}
+
 func TestAnOptionThatOnlyAFullBackupHasSeenIsNotRestored(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(w *world) {
 		w.addTables(20)
-		w.node.duringFull = func() func() {
-			was := w.node.others["t000"]
-			w.node.others["t000"] = otherTable{id: was.id, options: kv.TableOptions{Schema: "brief"}}
-			return func() { w.node.others["t000"] = was }
-		}
+		w.alterDuringFull("t000")
 		f := w.follower()
 		for i := range 5 {
 			w.edit(f, "k", strconv.Itoa(i))
@@ -148,6 +152,43 @@ func TestOneBadIncrementLosesNoTableAndNoOption(t *testing.T) {
 		w.edit(f, "k", "5")
 		w.store.damage(w.store.entry(3), removal)
 		require.Equal(t, w.node.others, must(w.restoreOthers(continuous.Selection{SkipsDamaged: true})))
+		require.Empty(t, slices.Concat(w.lostTables, w.lostOptions))
+	})
+}
+
+func TestAnOptionFromAFullBackupIsReportedIfItsCorrectionIsLost(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(w *world) {
+		w.addTables(20)
+		w.alterDuringFull("t000")
+		f := w.follower()
+		w.edit(f, "k", "1")
+		w.edit(f, "k", "2")
+		w.sleep(day)
+		w.edit(f, "k", "a full backup begins")
+		w.edit(f, "k", "this entry names it")
+		w.edit(f, "k", "5")
+		w.store.damage(w.store.entry(4), removal)
+		require.Equal(t, "brief", must(w.restoreOthers(continuous.Selection{SkipsDamaged: true}))["t000"].options.Schema)
+		require.Equal(t, []string{"t000"}, w.lostOptions)
+	})
+}
+
+func TestLostDefinitionsAreNamed(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(w *world) {
+		w.addTables(20)
+		f := w.follower()
+		w.edit(f, "k", "1")
+		w.node.others["t001"], w.node.others["new"] = otherTable{id: "1", options: kv.TableOptions{Schema: "new"}}, otherTable{id: "1"}
+		for _, value := range []string{"2", "3", "4"} {
+			w.edit(f, "k", value)
+		}
+		w.store.damage(w.store.entry(2), removal)
+		w.store.damage(w.store.entry(3), flip)
+		must(w.restoreOthers(continuous.Selection{SkipsDamaged: true}))
+		require.Equal(t, []string{"new"}, w.lostTables)
+		require.Equal(t, []string{"t001"}, w.lostOptions)
 	})
 }
 

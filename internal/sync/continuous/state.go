@@ -48,6 +48,9 @@ type State struct {
 	IsForNewCluster bool
 	// Gaps has the changes that it lacks because of Selection.SkipsDamaged, newest first.
 	Gaps []Gap
+	// LostTables names the selected tables that only the skipped files have. LostOptions names those that it has with the
+	// definition of another time.
+	LostTables, LostOptions []string
 	// NumErased counts the erased keys that have been left out so far, and Skipped names the damaged ones.
 	NumErased int
 	Skipped   []string

@@ -49,6 +49,8 @@ type world struct {
 	// restored is the head of the last restore, and gaps is what that has lacked.
 	restored *archive.Head
 	gaps     []continuous.Gap
+	// lostTables and lostOptions are those of the last restoreOthers.
+	lostTables, lostOptions []string
 }
 
 func inBubble(t *testing.T, play func(*world)) {

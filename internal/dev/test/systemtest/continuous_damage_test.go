@@ -42,6 +42,7 @@ func (b followed) selected(s continuous.Selection, into *kvnode.Node) (*bytes.Bu
 		return nil, nil, err
 	}
 	defer state.Close()
+	require.Empty(b.t, state.LostOptions, "a real definition has the same hash when it is read back")
 	var backup bytes.Buffer
 	return &backup, state.Gaps, state.WriteArchive(testContext(b.t), &backup)
 }
