@@ -171,12 +171,12 @@ func explainReading(err error) error {
 		hint = "have the bucket's service bring back the archived files, which 'kvnode backup verify DESTINATION' lists, and try again"
 	case errors.Is(err, continuous.ErrLostMarks):
 		hint = lostMarksHint(strconv.FormatUint(bad.Number(), 10))
-	case errors.Is(err, continuous.ErrLostPositions):
-		hint = "pass the time of an intact state from 'kvnode backup verify DESTINATION' with --at"
 	case errors.Is(err, continuous.ErrDamagedValue):
 		hint = "restore all other keys with --skip-damaged"
 	case errors.Is(err, continuous.ErrLatestMembers):
 		hint = "restore the members of that time with --old-members, and repeat the later removals"
+	case errors.Is(err, continuous.ErrLostPositions):
+		hint = "pass the time of an intact state from 'kvnode backup verify DESTINATION' with --at"
 	}
 	return &shell.KeyError{Step: "restore", Hint: hint, Err: err}
 }
