@@ -81,8 +81,9 @@ type delivery struct {
 	mayAwaitEntries bool
 	// sync is set if the batch is complete enough to answer it.
 	sync *pendingSync
-	// confirmations has the encoded Delivered sections that the batch covers.
+	// confirmations has the encoded Delivered sections that the batch covers, and confirmed their keys.
 	confirmations []byte
+	confirmed     []feed.Subject
 	// deviceID is that of the last sync.
 	deviceID string
 }
@@ -226,7 +227,7 @@ func (c *connection) take() (delivery, error) {
 	}
 	if d.isStarted = d.complete >= c.startStep; d.isStarted {
 		c.startStep = 0
-		d.confirmations = c.device.takeConfirmationsLocked(d.batch)
+		d.confirmations, d.confirmed = c.device.takeConfirmationsLocked(d.batch)
 	}
 	if d.isStarted && c.sync != nil && d.complete >= c.sync.step {
 		d.sync = c.sync

@@ -108,6 +108,7 @@ func (c *connection) deliverToDevice(d delivery, f *feed.Frame) {
 		parts, c.device.tokensAt = append(parts, plainPart(c.tables.changedTokens(&d.state))), time.Now()
 	}
 	if len(d.confirmations) > 0 {
+		c.out.prepareForConfirmations(d.confirmed)
 		parts = append(parts, plainPart(d.confirmations))
 	}
 	if section := c.changedReports(d, f); section != nil {

@@ -19,6 +19,8 @@ const maxConfirmationBytes = 64 << 10
 type confirmation struct {
 	step     uint64
 	sections []byte
+	// subjects has the key of each section.
+	subjects []feed.Subject
 }
 
 // Confirm sends a Delivered section in a device's feed for each of its writes that the core has. It returns without
@@ -32,10 +34,11 @@ func (p *Publisher) Confirm(user, id string, deliveries []push.Delivery) {
 		return
 	}
 	var sections []byte
+	var subjects []feed.Subject
 	for i, isConfirmed := range p.confirm(c.client, deliveries) { // before the step is chosen
 		if d := deliveries[i]; isConfirmed {
 			section := feed.Section{Kind: feed.Delivered, Table: d.Table, Key: d.Key, Token: d.Context}
-			sections = section.Append(sections)
+			sections, subjects = section.Append(sections), append(subjects, feed.Subject{Table: d.Table, Key: d.Key})
 		}
 	}
 	p.mu.Lock()
@@ -44,7 +47,7 @@ func (p *Publisher) Confirm(user, id string, deliveries []push.Delivery) {
 		return
 	}
 	c.ring.unparkLocked(c)
-	c.device.confirmations = append(c.device.confirmations, confirmation{step: c.ring.step + 1, sections: sections})
+	c.device.confirmations = append(c.device.confirmations, confirmation{step: c.ring.step + 1, sections: sections, subjects: subjects})
 	c.device.confirmationBytes += len(sections)
 	signal(c.ring.urgent)
 }
@@ -66,12 +69,13 @@ func (d *device) hasConfirmationLocked(b *batch) bool {
 	return d != nil && len(d.confirmations) > 0 && d.confirmations[0].step <= b.complete
 }
 
-// takeConfirmationsLocked removes the confirmations that are due with a batch, and returns their sections. d may be nil.
-func (d *device) takeConfirmationsLocked(b *batch) (sections []byte) {
+// takeConfirmationsLocked removes the confirmations that are due with a batch, and returns their sections and keys. d may be nil.
+func (d *device) takeConfirmationsLocked(b *batch) (sections []byte, subjects []feed.Subject) {
 	for d.hasConfirmationLocked(b) {
 		sections = append(sections, d.confirmations[0].sections...)
+		subjects = append(subjects, d.confirmations[0].subjects...)
 		d.confirmationBytes -= len(d.confirmations[0].sections)
 		d.confirmations = slices.Delete(d.confirmations, 0, 1)
 	}
-	return sections
+	return sections, subjects
 }

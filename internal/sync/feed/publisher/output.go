@@ -24,6 +24,8 @@ type output struct {
 	// got something else, which must not enter the window.
 	edited    feed.Subject
 	hasOthers bool
+	// confirmed is the key of the confirmations that it has got since then, if any.
+	confirmed feed.Subject
 	// hidesAddresses is that of the Client.
 	hidesAddresses bool
 	// err is the sink's first error. Nothing is written after it.
@@ -90,6 +92,6 @@ func (o *output) flush() error {
 	o.publisher.buffers.Put(o.buffer)
 	o.buffer = nil
 	o.hasChanges = false
-	o.edited, o.hasOthers = feed.Subject{}, false
+	o.edited, o.confirmed, o.hasOthers = feed.Subject{}, feed.Subject{}, false
 	return o.err
 }

@@ -1,6 +1,7 @@
 package publisher
 
 import (
+	"cmp"
 	"encoding/binary"
 
 	"github.com/kvnode/kvnode/internal/sync/feed"
@@ -50,7 +51,17 @@ func (o *output) prepareFor(s *section, keys access.Keys) (sharedFrom int) {
 	return maxEditBytes
 }
 
-func (o *output) hasOnlyEdits() bool { return o.edited != (feed.Subject{}) && !o.hasOthers }
+// prepareForConfirmations is prepareFor for Delivered sections, which have the names of their keys.
+func (o *output) prepareForConfirmations(subjects []feed.Subject) {
+	for _, subject := range subjects {
+		o.confirmed = cmp.Or(o.confirmed, subject)
+		o.hasOthers = o.hasOthers || subject != o.confirmed
+	}
+}
+
+func (o *output) hasOnlyEdits() bool {
+	return o.edited != (feed.Subject{}) && cmp.Or(o.confirmed, o.edited) == o.edited && !o.hasOthers
+}
 
 // writeParts is write for a device's live frame.
 func (o *output) writeParts(f *feed.Frame, parts []part) {

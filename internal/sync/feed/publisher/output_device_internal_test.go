@@ -1,6 +1,7 @@
 package publisher
 
 import (
+	"io"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -28,5 +29,23 @@ func TestOnlyTheEditsOfOneKeyEnterTheWindowTogether(t *testing.T) {
 			o.prepareFor(&s, access.Keys{Prefixes: []string{"anna/"}})
 		}
 		require.Equal(t, run.want, o.hasOnlyEdits(), name)
+	}
+}
+
+func TestTheConfirmationOfAnotherKeyStaysOutOfTheWindow(t *testing.T) {
+	t.Parallel()
+	shared, private := feed.Subject{Table: "t", Key: "shared"}, feed.Subject{Table: "t", Key: "anna/diagnosis"}
+	for name, run := range map[string]struct {
+		confirmed []feed.Subject
+		want      bool
+	}{
+		"the edited key": {[]feed.Subject{shared, shared}, true},
+		"another key":    {[]feed.Subject{private}, false},
+		"both":           {[]feed.Subject{shared, private}, false},
+	} {
+		// The error keeps the output from writing.
+		c := connection{publisher: new(Publisher), device: new(device), out: output{window: new(feed.Window), edited: shared, err: io.EOF}}
+		c.deliverToDevice(delivery{batch: new(batch), confirmations: []byte("sections"), confirmed: run.confirmed}, new(feed.Frame))
+		require.Equal(t, run.want, c.out.hasOnlyEdits(), name)
 	}
 }
