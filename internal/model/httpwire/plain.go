@@ -3,7 +3,7 @@ package httpwire
 // Nearly all entries of an import or an export are plain: a key and a value in UTF-8, without a conflict or an expiry time.
 // By reflection, their JSON costs more than storing them. So this file joins their fields directly.
 //
-// Each encoder writes exactly what EncodeJSON would. Each decoder accepts only such text, and gives the same result as
+// Each encoder writes exactly what EncodeJSON would. Each decoder accepts only those fields in that order, and gives the same result as
 // encoding/json. For anything else they return false, and the caller takes the general way, which has all error messages.
 
 import (
