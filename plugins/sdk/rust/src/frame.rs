@@ -23,7 +23,11 @@ pub struct Version<'a> {
 impl<'a> Version<'a> {
     /// Makes a version for a test.
     pub fn new(value: &'a str, time: u64, origin: u64) -> Self {
-        let bytes = value.as_bytes();
+        Version::from_bytes(value.as_bytes(), time, origin)
+    }
+
+    /// Makes a version whose value need not be text, for a test.
+    pub fn from_bytes(bytes: &'a [u8], time: u64, origin: u64) -> Self {
         let (value, value_len) = (bytes.as_ptr(), bytes.len() as u32);
         Version { time, origin, value, value_len, flags: 0, expires: None, bytes: PhantomData }
     }

@@ -125,13 +125,13 @@ pub trait IntoBytes<'a> {
     fn into_bytes(self) -> &'a [u8];
 }
 
-impl<'a> IntoBytes<'a> for &'a [u8] {
+impl<'a, 'b: 'a> IntoBytes<'a> for &'b [u8] {
     fn into_bytes(self) -> &'a [u8] {
         self
     }
 }
 
-impl<'a> IntoBytes<'a> for &'a str {
+impl<'a, 'b: 'a> IntoBytes<'a> for &'b str {
     fn into_bytes(self) -> &'a [u8] {
         self.as_bytes()
     }

@@ -46,6 +46,20 @@ fn an_error_becomes_a_verdict() {
 }
 
 #[test]
+fn an_error_may_outlive_the_conflict() {
+    fn refuse(_: Conflict) -> Result<Verdict, &'static str> {
+        Err("no")
+    }
+    kvnode::handler!(refuse);
+    assert_eq!(refuse(Conflict::new("k", &[])).into_verdict(), Verdict::error("no"));
+}
+
+#[test]
+fn a_version_can_be_binary() {
+    assert_eq!(Version::from_bytes(&[0xff, 0], 1, 7).value(), [0xff, 0]);
+}
+
+#[test]
 fn a_version_tells_when_it_expires() {
     let v = Version::new("a", 1, 7);
     assert_eq!((v.expires(), v.expiring(&1790000000123).expires()), (0, 1790000000123));
