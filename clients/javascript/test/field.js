@@ -38,6 +38,7 @@ export class Field extends EventTarget {
   }
 
   replace(from, to, text, inputType) {
+    this.send("beforeinput", { inputType });
     this.value = this.value.slice(0, from) + text + this.value.slice(to);
     this.setSelectionRange(from + text.length, from + text.length);
     this.send("input", { inputType });

@@ -9,6 +9,7 @@ import { Browser, Node, pageEvents, until } from "./nodes.js";
 
 const internal = (name) => import(new URL(`editing/${name}.js`, import.meta.resolve("kvnode/offline")));
 const { diff } = await internal("diff"), { apply, follow, invert, transform } = await internal("splices");
+const { TypedText } = await internal("runs");
 const LIMIT = { timeout: 120_000 };
 
 const node = await new Node("a").start(), client = node.client();
@@ -297,6 +298,13 @@ test("typing in the stored sample keeps its runs", LIMIT, async () => {
   field.replace(field.value.length, field.value.length, "!", "insertText");
   assert.deepEqual(editor.value, { note: "To do: Buy milk 🥛Call the café!" });
   assert.deepEqual((await storedOf(editor))["note~"].split(" ").slice(0, -1), merged["note~"].split(" "));
+});
+
+test("text that is typed over a selection is one run, also if it begins with the same letter", LIMIT, async () => {
+  const { editor, field } = await bind("[Shop on Friday.]");
+  field.type("Sleep");
+  const stored = await storedOf(editor);
+  assert.deepEqual(TypedText.read(stored.note, stored["note~"]).runs.map((run) => run.text), ["Sleep"]);
 });
 
 test("a page writes no runs until its node announces them", LIMIT, async (t) => {

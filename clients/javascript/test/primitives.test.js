@@ -82,6 +82,18 @@ test("a splice leaves out the whole common start and end of long texts", () => {
   }
 });
 
+test("a paste over a text leaves out only the whole words that both begin or end with", () => {
+  for (const [old, text, expected] of [
+    ["Shop on Friday.", "Shop for cake on Friday.", { from: 5, to: 7, text: "for cake on" }],
+    ["one\ntwo\nthree", "1\ntwo\nthree", { from: 0, to: 3, text: "1" }],
+    ["on Friday", "on Monday", { from: 3, to: 9, text: "Monday" }],
+    ["on Friday", "on Friday morning", { from: 3, to: 9, text: "Friday morning" }],
+    ["Shop", "S", { from: 0, to: 4, text: "S" }],
+  ]) {
+    assert.deepEqual(spliceBetween(old, text, text.length, 0), expected);
+  }
+});
+
 test("the cache of rows is bounded, and keeps no row that was replaced while it was loaded", async () => {
   const cache = new RowCache(), row = () => ({ value: new Uint8Array(1 << 20), siblings: [] });
   const isCached = async (name) => await cache.get(name, async () => undefined) !== undefined;

@@ -97,6 +97,8 @@ class TextBinding {
   #hasMadeReadOnly = false;
   /** @type {{type: string, at: number} | undefined} */
   #lastInput;
+  /** @type {number | undefined} The start of the selection that the next input replaces, if it is not empty. */
+  #selected;
   /** @type {"none" | "open" | "ending"} */
   #composition = "none";
 
@@ -115,7 +117,7 @@ class TextBinding {
     const options = { signal: this.#controller.signal };
     field.addEventListener("input", (event) => this.#noteInput(event), options);
     field.addEventListener("keydown", (event) => this.#revert(event, commandOfKey(event)), options);
-    field.addEventListener("beforeinput", (event) => this.#revert(event, event.inputType), options);
+    field.addEventListener("beforeinput", (event) => this.#expectInput(event), options);
     field.addEventListener("compositionstart", () => { this.#composition = "open"; }, options);
     field.addEventListener("compositionend", () => this.#endComposition(), options);
     field.addEventListener("blur", () => this.#endComposition(), options);
@@ -220,11 +222,19 @@ class TextBinding {
   }
 
   /** @param {InputEvent} event */
+  #expectInput(event) {
+    const { selectionStart, selectionEnd } = this.#field;
+    this.#selected = selectionStart === selectionEnd ? undefined : selectionStart ?? undefined;
+    this.#revert(event, event.inputType);
+  }
+
+  /** @param {InputEvent} event */
   #noteInput({ inputType }) {
     const { value, selectionEnd } = this.#field, last = this.#lastInput, at = Date.now();
-    const before = this.#text.shown;
+    const before = this.#text.shown, selected = this.#selected;
+    this.#selected = undefined;
     if (value === before) return;
-    const splice = spliceBetween(before, value, selectionEnd ?? 0);
+    const splice = spliceBetween(before, value, selectionEnd ?? 0, selected);
     const { text, splices, inverse } = this.#text.edit([splice], value);
     const hasPaused = !last || at - last.at >= PAUSE_MS && this.#composition !== "open";
     this.#history.record(splice, inverse, !hasPaused && last.type === inputType);

@@ -19,13 +19,21 @@ const CHUNK_SIZE = 256;
  * @param {string} old
  * @param {string} text
  * @param {number} [caret] Where an edit has left it. It tells which "l" of "hello" was typed.
+ * @param {number} [selected] Where the selection began before that edit.
  * @returns {Splice}
  */
-export function spliceBetween(old, text, caret) {
+export function spliceBetween(old, text, caret, selected = old.length) {
   const shorter = Math.min(old.length, text.length);
   const maxSuffix = caret === undefined ? shorter - sameAfter(old, 0, text, 0) : text.length - caret;
-  let suffix = Math.min(sameBefore(old, old.length, text, text.length), maxSuffix);
+  const sameEnd = sameBefore(old, old.length, text, text.length);
+  let suffix = Math.min(sameEnd, maxSuffix);
   let from = Math.min(sameAfter(old, 0, text, 0), shorter - suffix);
+  // A revised copy is pasted over a text. The unchanged words at its ends would come twice if somebody else did the
+  // same. Only whole words are left out, or "Monday" and "Sunday" in place of "Friday" would merge as "MonSunday".
+  while (from > selected && /\S/.test(old[from - 1])) from--;
+  const unchanged = Math.min(sameEnd, shorter - from);
+  const firstSpace = old.slice(old.length - unchanged, old.length - suffix).search(/\s/);
+  if (firstSpace >= 0) suffix = unchanged - firstSpace;
   if (splitsPair(old, from)) from--;
   if (splitsPair(old, old.length - suffix)) suffix--;
   return { from, to: old.length - suffix, text: text.slice(from, text.length - suffix) };
