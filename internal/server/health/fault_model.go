@@ -98,7 +98,8 @@ func (h *Member) assessJoining(s kv.Status) {
 		h.warn("started empty and has found none of the nodes in --join, so it may lack the cluster's data: " +
 			"correct --join or repair the network")
 	case lacksJoin(s):
-		h.warn("has neither --join nor --bootstrap-expect, so without its disk it would serve empty tables: give it the other nodes in --join")
+		h.warn("has neither --join nor --bootstrap-expect, so without its disk it would serve empty tables: " +
+			"give it the other nodes in --join, or the number of all nodes in --bootstrap-expect")
 	}
 }
 
