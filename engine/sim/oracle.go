@@ -272,12 +272,14 @@ func (n *node) checkPurged(donor map[storyID]ghost.Set) {
 	n.purged = nil
 }
 
-// withoutPurgedDeletes removes the deletes that the node has had, and has dropped because they are lost. It has put and
-// deleted a key, and is then forgotten. No member may give it that delete again, and the key is absent as it should be.
-// It must still know any other write that has replaced the put.
+// withoutPurgedDeletes removes the lost writes that the node has had, has deleted, and has dropped with that delete. It has
+// put a key twice and deleted it, and is then forgotten. No member may give it the second put or the delete again, and the
+// key is absent as it should be. It must still know any other write that has replaced the first put.
 func (n *node) withoutPurgedDeletes(s *story, writes ghost.Set) ghost.Set {
-	for _, p := range n.purged {
-		if p.story == s && p.event.Deleted && p.event.Lost {
+	dropped := slices.DeleteFunc(slices.Clone(n.purged), func(p purged) bool { return p.story != s || !p.event.Lost })
+	for _, p := range dropped {
+		deletesIt := func(later purged) bool { return later.event.Deleted && later.event.Past.Has(p.event.Index) }
+		if p.event.Deleted || slices.ContainsFunc(dropped, deletesIt) {
 			writes = writes.Without(ghost.Set{}.With(p.event.Index))
 		}
 	}

@@ -81,6 +81,20 @@ func TestNodeThatHasDroppedALostDeleteMustStillKnowAnyOtherReplacement(t *testin
 	}
 }
 
+func TestNodeNeedNotKnowALostPutThatItHasDeleted(t *testing.T) {
+	for _, hasDeleted := range []bool{true, false} {
+		w := newWorld(Options{Seed: 1})
+		n, s, first := w.node("n0"), w.stories.Story(storyID{table: "carts"}), ghost.Set{}.With(0)
+		n.boot(nil)
+		n.purged = []purged{{s, s.Add(ghost.Event{Value: "x", Lost: true})}, {s, s.Add(ghost.Event{Value: "y", Past: first, Lost: true})}}
+		if hasDeleted {
+			n.purged = append(n.purged, purged{s, s.Add(ghost.Event{Deleted: true, Past: first.With(1), Lost: true})})
+		}
+		n.checkPurged(map[storyID]ghost.Set{s.ID: first.With(1)})
+		require.Equal(t, hasDeleted, w.err == nil, "%v", w.err)
+	}
+}
+
 // A member is forgotten while it is down. The others overwrite a value that it has, and retire the value's actor.
 func TestReturningMemberDropsAValueOnlyForItsReplacement(t *testing.T) {
 	w := newWorld(Options{Seed: 1})
