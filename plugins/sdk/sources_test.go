@@ -27,7 +27,7 @@ func TestSourcesAreAllFilesOfTheSDKs(t *testing.T) {
 		if d.IsDir() && slices.Contains([]string{"testdata", "rust/tests", "rust/target", "zig/zig-cache"}, file) {
 			return fs.SkipDir
 		}
-		own := file == "sources.go" || strings.Contains(file, "_test.c") || strings.HasSuffix(file, "_test.go") || strings.Contains(file, ".test.") || path.Base(file) == "Cargo.lock"
+		own := file == "sources.go" || file == "README.md" || strings.Contains(file, "_test.c") || strings.HasSuffix(file, "_test.go") || strings.Contains(file, ".test.") || path.Base(file) == "Cargo.lock"
 		if !d.IsDir() && !own {
 			require.True(t, embedded(file), "%s is in no pattern of sources.go", file)
 		}

@@ -196,6 +196,7 @@ func TestAnIncrementOmitsIdleTablesOfEachKind(t *testing.T) {
 		return tables, relative
 	}
 	next()
+	next() // which repeats the new definitions
 	b.save(n)
 
 	must(n.Put(ctx, "t0", oneKey("new", "{}")))
