@@ -58,13 +58,13 @@ func (sh *commands) addIssuerCommand() *cli.Command {
 			"table for the members with 'kvnode table create TABLE --consistency strong'.\n\n" +
 			"With --held 'orders:co/{org}/', the document co/ORG/ID/ is a record. A user whom its member \"holders\" names with true may " +
 			"write that prefix, also in the --held-with tables. With a time instead, her devices can deliver their edits until then.\n\n" +
-			"A new issuer refuses tokens with the claim cnf, because nodes check no proof of possession. Its entry says so in a comment.",
+			"A new issuer refuses tokens with the claim cnf, because nodes check no proof of possession.",
 		Flags: []cli.Flag{
 			usersFileFlag(),
 			&cli.StringFlag{Name: "issuer", Usage: "the `URL` in the claim iss of the provider's tokens"},
 			shell.RepeatedFlag("audience", "a `NAME` that the claim aud must contain; if you repeat the flag, one is enough"),
 			&cli.StringFlag{Name: "audience-claim", Usage: "the `CLAIM` that has the audience in tokens without aud: azp or client_id"},
-			&cli.BoolFlag{Name: "refuse-bound-tokens", Usage: "refuse tokens with the claim cnf by a field instead of a comment; with =false, accept them"},
+			&cli.BoolFlag{Name: "refuse-bound-tokens", Value: true, Usage: "refuse tokens with the claim cnf; with =false, accept them"},
 			shell.RepeatedFlag("require", "accept only tokens with this `CLAIM=VALUE` or CLAIM!=VALUE; --replace adds it to the earlier ones, unless you also give 'none'"),
 			&cli.StringFlag{Name: "keys", Usage: "`URL` or file of the provider's JSON Web Key Set"},
 			&cli.StringFlag{Name: "secret-file", Usage: "`FILE` with the secret of a provider that signs with HS256"},
@@ -95,12 +95,9 @@ func (sh *commands) addIssuer(c *cli.Context) error {
 	}
 	var warnings []string
 	err = changeUsers(c, false, func(f *access.File) error {
-		switch old, isChosen := f.Issuer(i.Name), c.IsSet("refuse-bound-tokens"); {
-		case old == nil:
-			i.SetBoundTokensDirective(!isChosen)
-		case isChosen:
-			old.SetBoundTokensDirective(false)
-		default:
+		if old := f.Issuer(i.Name); old != nil && c.IsSet("refuse-bound-tokens") {
+			old.RemoveBoundTokensDirective()
+		} else if old != nil {
 			i.RefuseBoundTokens = old.RefuseBoundTokens
 		}
 		warnings = droppedRights(f.Issuer(i.Name), i)

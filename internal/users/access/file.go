@@ -25,7 +25,7 @@ type File struct {
 	// RequestsPerSecond is the default rate limit for each user at each node. Zero means no limit.
 	RequestsPerSecond uint32  `yaml:"requests_per_second,omitempty"`
 	Users             []*User `yaml:"users"`
-	// Issuers are the identity providers whose tokens log end users in. Release 0.1.0 refuses a file that has any.
+	// Issuers are the identity providers whose tokens log end users in.
 	Issuers []*Issuer `yaml:"issuers,omitempty"`
 
 	// comments holds the YAML comments that belong to no user or issuer, by path.
@@ -120,7 +120,7 @@ func (i *Issuer) fingerprintLines() (lines []string) {
 	if len(i.Require) > 0 {
 		lines = append(lines, fmt.Sprintf("require %q %q", i.Name, sortedSet(i.Require)))
 	}
-	if i.AudienceClaim != "" || i.RefuseBoundTokens { // other files must have the same fingerprint as in 0.2.0
+	if i.AudienceClaim != "" || i.RefuseBoundTokens { // other files must have the same fingerprint as in 0.4.0
 		lines = append(lines, fmt.Sprintf("tokens %q %q %t", i.Name, i.AudienceClaim, i.RefuseBoundTokens))
 	}
 	return lines

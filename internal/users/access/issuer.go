@@ -35,7 +35,7 @@ type Issuer struct {
 	Read  []string `yaml:"read,omitempty"`
 	Write []string `yaml:"write,omitempty"`
 	// Spaces names the strong table that has the members of this issuer's spaces. A space has the prefix space/ID/ in the
-	// Shared and Authored tables. In the latter, each member writes only space/ID/SUBJECT/. Release 0.2.0 refuses these fields.
+	// Shared and Authored tables. In the latter, each member writes only space/ID/SUBJECT/.
 	Spaces   string   `yaml:"spaces,omitempty"`
 	Shared   []string `yaml:"shared,omitempty"`
 	Authored []string `yaml:"authored,omitempty"`
