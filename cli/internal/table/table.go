@@ -26,7 +26,7 @@ func (sh *commands) tableCommand() *cli.Command {
 			shell.WithExamples(&cli.Command{
 				Name: "create", Usage: "create a table; repeating the same command is not an error", ArgsUsage: "TABLE",
 				Description: describeKinds() + "\n\n" + orAlterHelp, Flags: append(optionFlags(false), orAlterFlags()...), Action: sh.tableCreate,
-			}, "kvnode table create orders --documents", "kvnode table create sessions --type ordered_set --ack one --unresolved lww"),
+			}, "kvnode table create carts", "kvnode table create sessions --type ordered_set --ack one --unresolved lww"),
 			shell.WithExamples(&cli.Command{
 				Name: "ls", Usage: "list tables", Action: sh.tableList,
 				Description: "UNRESOLVED is the table's policy for conflicts when it has no handler. UNSTABLE counts the writes that " +
