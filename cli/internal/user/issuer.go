@@ -95,11 +95,7 @@ func (sh *commands) addIssuer(c *cli.Context) error {
 	}
 	var warnings []string
 	err = changeUsers(c, false, func(f *access.File) error {
-		if old := f.Issuer(i.Name); old != nil && c.IsSet("refuse-bound-tokens") {
-			old.RemoveBoundTokensDirective()
-		} else if old != nil {
-			i.RefuseBoundTokens = old.RefuseBoundTokens
-		}
+		keepChoiceOfBoundTokens(c, f.Issuer(i.Name), i)
 		warnings = droppedRights(f.Issuer(i.Name), i)
 		warnings = append(warnings, keepRequirements(c, f.Issuer(i.Name), i)...)
 		if err := putIssuer(c, f, i); err != nil {
@@ -230,6 +226,17 @@ func keepRequirements(c *cli.Context, old, replacement *access.Issuer) (notes []
 	}
 	replacement.Require = slices.Concat(old.Require, added)
 	return notes
+}
+
+// keepChoiceOfBoundTokens lets a replacement refuse bound tokens as the old entry does, unless the flag is given. old may be nil.
+func keepChoiceOfBoundTokens(c *cli.Context, old, replacement *access.Issuer) {
+	switch {
+	case old == nil:
+	case c.IsSet("refuse-bound-tokens"):
+		old.RemoveBoundTokensDirective()
+	default:
+		replacement.RefuseBoundTokens = old.RefuseBoundTokens
+	}
 }
 
 func putIssuer(c *cli.Context, f *access.File, i *access.Issuer) error {
