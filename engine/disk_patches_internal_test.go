@@ -157,29 +157,28 @@ func TestEveryBatchLeavesTheCurrentValuesAndNoOtherPatches(t *testing.T) {
 func TestEditsDuringABackfillLeaveNoPatchOfAnotherBase(t *testing.T) {
 	t.Parallel()
 	f, random, want := withDocuments(t, nil, "a", "b"), rand.New(rand.NewPCG(1, 2)), map[string]string{}
-	editAll := func() {
-		for i := range 12 {
-			key := strconv.Itoa(i)
-			if want[key] == "" {
-				want[key] = randomText(random, backfillBytes/3)
-			}
+	keys := make([]string, 24)
+	for i := range keys {
+		keys[i] = strconv.Itoa(i)
+		want[keys[i]] = randomText(random, backfillBytes/3)
+		f.save(keys[i], want[keys[i]])
+	}
+	// One of these keys is edited several times before the backfill reaches it, and never afterwards.
+	for _, key := range []string{"0", "5", "9"} {
+		f.changeStorage(kv.InMemory)
+		f.run(2 * time.Second)
+		f.changeStorage(kv.OnDisk)
+		for range 4 {
 			want[key] = typeInto(random, want[key])
 			f.put("a", "t", key, want[key])
+			f.run(TickInterval / 2)
 		}
-		f.run(TickInterval / 2)
+		f.run(2 * time.Second)
+		require.True(t, f.isOnDisk())
+		require.True(t, maps.Equal(want, f.storedValues("a", keys...)), key)
 	}
-	editAll()
-	editAll()
-	f.changeStorage(kv.InMemory)
-	f.run(2 * time.Second)
-	f.changeStorage(kv.OnDisk)
-	for range 8 {
-		editAll()
-	}
-	f.run(2 * time.Second)
-	require.True(t, f.isOnDisk())
-	require.NotEmpty(t, f.patchRows())
-	require.True(t, maps.Equal(want, f.storedValues("a", slices.Collect(maps.Keys(want))...)))
+	f.save("0", want["0"]+"!")
+	require.NotEmpty(t, f.patchRows(), "patches resume after the backfill")
 }
 
 func TestADeletedValueDoesNotRemainAsTheBaseOfItsSuccessor(t *testing.T) {
