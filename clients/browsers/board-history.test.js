@@ -31,7 +31,7 @@ test("going back to the newest row keeps a card that was added offline", async (
   await expectStatus(ben, "Offline · all delivered");
   await ben.click(".lane .add");
   await ben.waitForFunction(() => document.activeElement.matches(".card textarea"));
-  await ben.keyboard.sendCharacter("Buy flowers");
+  await ben.keyboard.type("Buy flowers");
   await ben.waitForFunction(() => /to deliver/.test(document.querySelector("#status").textContent));
   await expectIn(ben, votesOf, ["▲ 0"], ["Buy flowers"]);
   await press(anna, "Book a band", ".vote");

@@ -20,9 +20,19 @@ const FIREFOX_SETTINGS = { "network.dns.disabled": true, "dom.storageManager.pro
  */
 const FAILED_REQUEST = /^Cross-Origin Request Blocked.*(request did not succeed|Status code: 502|Multiple CORS header)/;
 
+const HANDLED = "the page has handled: ";
+
+/** Runs in the page. Firefox reports a rejection even if a listener has handled it with preventDefault. */
+function logHandledRejections(prefix) {
+  globalThis.addEventListener("unhandledrejection", (event) => setTimeout(() => {
+    if (event.defaultPrevented) console.debug(prefix + event.reason?.message);
+  }));
+}
+
 export class Browser {
   /** The exceptions that no script has caught. */
   problems = [];
+  #handled = [];
   #profile = mkdtempSync(join(scratch, "profile-"));
   #settings;
   #running;
@@ -45,6 +55,10 @@ export class Browser {
     const page = await (await this.#running).newPage({ type: "window" });
     page.setDefaultTimeout(TIMEOUT_MS);
     page.on("pageerror", (error) => FAILED_REQUEST.test(error?.message) || this.problems.push(error?.stack ?? error));
+    if (isFirefox) {
+      page.on("console", (log) => this.#handled.push(...log.text().split(HANDLED).slice(1)));
+      await page.evaluateOnNewDocument(logHandledRejections, HANDLED);
+    }
     await page.setViewport(viewport);
     await page.goto(url);
     return page;
@@ -62,7 +76,8 @@ export class Browser {
 
   async close() {
     await (await this.#running)?.close();
-    assert.deepEqual(this.problems, []);
+    const isHandled = (problem) => this.#handled.some((message) => `${problem}\n`.includes(`: ${message}\n`));
+    assert.deepEqual(this.problems.filter((problem) => !isHandled(problem)), []);
   }
 }
 

@@ -34,6 +34,7 @@ test("a double click votes twice, and adds, moves or removes one card", async ()
 });
 
 test("the focus stays near a card that is removed or moved, but not on another's button", async () => {
+  await anna.bringToFront(); // in Firefox, Enter presses a button only in the window that has the focus
   await anna.focus(".lane:nth-child(2) .remove");
   await anna.keyboard.press("Enter");
   await expectIn(anna, focused, "Print the menus");
