@@ -106,7 +106,7 @@ remove() {
 	ok "purging leaves no file"
 }
 
-start_debian systemd
+start_debian systemd,ca-certificates # which the package recommends
 install_package
 join_second
 upgrade
