@@ -153,7 +153,7 @@ func TestContestedEditMustAgreeWithItsDecision(t *testing.T) {
 // Few of the usual histories have the option History, and nodes that never miss one of its entries.
 func TestOldFormsReviveTheLastValue(t *testing.T) {
 	t.Parallel()
-	for seed := range testsize.Pick[uint64](1, 8) {
+	for seed := range testsize.Pick[uint64](48, 120) { // about one history in 17 can tell the last value from an old one
 		h := newHistory(Options{Seed: seed, Edits: true, Discs: true, Faults: Loss | Delay, Nodes: 2, Length: 10 * time.Second})
 		h.editors.editProfile = editProfile{
 			numClients: 2, numPeople: 3, think: 20 * time.Millisecond, pause: 300 * time.Millisecond, deletes: 0.25, operates: time.Second,
