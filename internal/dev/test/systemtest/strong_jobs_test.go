@@ -96,6 +96,16 @@ func (c *indexCluster) failedTransformChangesNothing(t *testing.T) {
 	require.NoError(t, putPairs(ctx, c.at(1), table, `new={"id":2}`))
 }
 
+// lengthenJobs adds keys behind those of fillNumbered, for an attempt that follows a job that was too quick. A cancellation
+// conflicts with three steps before it locks the next one out, so in a short job it may lose every time.
+func lengthenJobs(ctx context.Context, n *kvnode.Node, table string, attempt int) {
+	items := make([]kv.KV, jobKeys)
+	for i := range items {
+		items[i] = kv.KV{Key: fmt.Sprintf("more%d-%d", attempt, i), Value: []byte("0")}
+	}
+	must(n.Put(ctx, table, items))
+}
+
 // cancelsTransform starts again if the transform was quicker than the cancellation.
 func (c *indexCluster) cancelsTransform(t *testing.T) {
 	t.Helper()
@@ -107,10 +117,11 @@ func (c *indexCluster) cancelsTransform(t *testing.T) {
 		if err := c.at(1).CancelTransform(ctx, table); !errors.Is(err, kv.ErrNoTransform) {
 			require.NoError(t, err)
 			require.ErrorIs(t, errOf(kv.AwaitJob(ctx, c.at(0), job, nil)), kv.ErrCancelled)
-			requireNumbered(t, c.at(2), table, kv.Query{}, "%d", added)
+			requireNumbered(t, c.at(2), table, kv.Query{To: "more"}, "%d", added)
 			require.NoError(t, putPairs(ctx, c.at(2), table, "k=1"))
 			return
 		}
+		lengthenJobs(ctx, c.at(0), table, added)
 	}
 }
 
@@ -169,10 +180,11 @@ func (c *indexCluster) removedPluginFailsTransform(t *testing.T) {
 		if err := errOf(kv.AwaitJob(ctx, n, job, nil)); err != nil {
 			require.ErrorIs(t, err, kv.ErrNoPlugin)
 			require.ErrorContains(t, err, "the table is unchanged")
-			requireNumbered(t, c.at(1), table, kv.Query{}, "%d", added)
+			requireNumbered(t, c.at(1), table, kv.Query{To: "more"}, "%d", added)
 			require.NoError(t, putPairs(ctx, c.at(2), table, "k=1"))
 			return
 		}
+		lengthenJobs(ctx, n, table, added)
 	}
 }
 
