@@ -106,6 +106,7 @@ func hashOfPerson(p kv.Person) string {
 
 // RowsOf returns the rows for a contest. writers has those of each side, the newest first, and may have none for one.
 func RowsOf(from Source, found time.Time, c *overlap.Contest, writers [][]Writer) (rows []Row) {
+	id := idOf(from, c)
 	add := func(own Writer, outcome kv.OverlapOutcome, loser, winner Side) {
 		if own.Person == (kv.Person{}) {
 			return
@@ -120,7 +121,7 @@ func RowsOf(from Source, found time.Time, c *overlap.Contest, writers [][]Writer
 			other, order = winner, order+1
 		}
 		r.Digest = r.digest(other.Time)
-		rows = append(rows, Row{Person: hashOfPerson(own.Person), ID: hashOf(from.Table, string(from.Key), c.Name), Found: found.UnixMilli(), Order: order, Report: r})
+		rows = append(rows, Row{Person: hashOfPerson(own.Person), ID: id, Found: found.UnixMilli(), Order: order, Report: r})
 	}
 	newestOf := func(side int) Writer {
 		return append(slices.Clip(writers[side]), Writer{})[0]
@@ -140,6 +141,15 @@ func RowsOf(from Source, found time.Time, c *overlap.Contest, writers [][]Writer
 		}
 	}
 	return rows
+}
+
+// idOf gives a removal that has won a row of its own. Anna votes for a card and moves it, loses the move, and dismisses
+// that. When Carl then removes the card with her vote unseen, a row for both would already count as seen.
+func idOf(from Source, c *overlap.Contest) string {
+	if c.Sides[c.Winner].Value == nil {
+		return hashOf(from.Table, string(from.Key), c.Name, "removed")
+	}
+	return hashOf(from.Table, string(from.Key), c.Name)
 }
 
 // digest leaves out the time of the person's own edit.

@@ -296,6 +296,51 @@ func TestEachMoveOfARemovedCardIsReported(t *testing.T) {
 	require.Equal(t, []string{`lost ["doing",{"id":"a"}]: anna moved to ["done",{"id":"a"}] < ben removed`}, m.told(n, "anna", "k"))
 }
 
+func TestARemovalIsReportedAlthoughAPartOfTheChangeHasLostBefore(t *testing.T) {
+	t.Parallel()
+	card := strings.TrimSuffix(cardA, ",")
+	moveTo := func(lane, moved string) []string { return []string{cardA, "", lane + `":[`, lane + `":[` + moved} }
+	voted := strings.Replace(card, "3", "4", 1)
+	for name, c := range map[string]struct {
+		ofAnna        [][]string
+		ofBen, ofCarl []string
+		lostBefore    string
+	}{
+		"a vote and a move in one save": {
+			[][]string{moveTo("doing", voted)}, moveTo("done", card), []string{cardA, ""},
+			`< ben moved to ["done",{"id":"a"}]`,
+		},
+		"a vote and then a move": {
+			[][]string{{card, voted}, {voted + ",", "", `doing":[`, `doing":[` + voted}}, moveTo("done", card), []string{cardA, ""},
+			`< ben moved to ["done",{"id":"a"}]`,
+		},
+		"two lines of a text": {
+			[][]string{{"one", "eins", "three", "drei"}}, []string{"one", "un"}, []string{`"log":"one\ntwo\nthree\n",`, ""},
+			`["log"]`,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			m, ctx, anna := newColleagues(t), t.Context(), kv.Person{User: "anna"}
+			n := m.open(configWithDir(t, "a", t.TempDir()))
+			must(n.CreateTable(ctx, "boards", kv.TableOptions{Documents: true, HandlerConfig: new(`{"/*/*/votes":"sum","/log":"text"}`)}))
+			must(n.Put(ctx, "boards", []kv.KV{{Key: "k", Value: []byte(`{"log":"one\ntwo\nthree\n",` + twoLanes[1:])}}))
+			annasForm, bensForm, carlsForm := m.form(n, "anna", "k"), m.form(n, "ben", "k"), m.form(n, "carl", "k")
+			for _, save := range c.ofAnna {
+				annasForm(save...)
+			}
+			bensForm(c.ofBen...)
+			require.Contains(t, strings.Join(m.told(n, "anna", "k"), ""), c.lostBefore)
+			require.NoError(t, n.DismissOverlapReports(ctx, anna, must(n.OverlapReports(ctx, anna))...))
+
+			carlsForm(c.ofCarl...)
+			told := m.told(n, "anna", "k")
+			require.Len(t, told, 1)
+			require.Contains(t, told[0], "< carl removed")
+		})
+	}
+}
+
 func TestTheWritersOfATextAreToldOfTheLine(t *testing.T) {
 	t.Parallel()
 	m := newColleagues(t)

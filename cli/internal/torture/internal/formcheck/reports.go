@@ -4,7 +4,8 @@ package formcheck
 //
 // A change that nobody has knowingly replaced, and that the result lacks, must be reported to its person. Only her own
 // later change of the same place can take the place of that report. Each report must be of a change that she has made,
-// and no change may be reported twice at one place, although she dismisses all that she is shown.
+// and no change may be reported twice at one place, although she dismisses all that she is shown. The removal of a card
+// is another loss than that of its move, since it also takes her votes and dates.
 
 import (
 	"encoding/json"
@@ -68,7 +69,7 @@ func (b *Boards) Tell(person string, r kv.OverlapReport) (violations []string) {
 // faultOf returns what is wrong with a new report, or "". own is its person's side.
 func (h *cardHistory) faultOf(t told, own kv.OverlapSide) string {
 	isRepetition := func(earlier told) bool {
-		isSamePlace := earlier.person == t.person && earlier.isOfDue == t.isOfDue
+		isSamePlace := earlier.person == t.person && earlier.isOfDue == t.isOfDue && earlier.Winner.Removed == t.Winner.Removed
 		return isSamePlace && earlier.Outcome == t.Outcome && earlier.own == t.own
 	}
 	isOwnChange := func(c *cardChange) bool { return c.Person == t.person && c.isSide(own, t.isOfDue) }
