@@ -289,7 +289,7 @@ func (w *formWorkload) awaitSaveGap(ctx context.Context, key string) {
 // saveForm opens a form unless it is open, and saves an edit of what it shows.
 func (w *formWorkload) saveForm(ctx context.Context, f form, isOffline bool, edit func(string, formcheck.Author) (string, error)) (err error) {
 	c, key := f.client, f.key
-	by := formcheck.Author{Name: fmt.Sprintf("%s, form %d,", c.name, f.number), IsBrowser: c.name == browserName, IsOffline: isOffline}
+	by := formcheck.Author{Name: fmt.Sprintf("%s, form %d,", c.name, f.number), IsOffline: isOffline}
 	if slices.Contains(w.people(), c) {
 		by.Person = c.name
 	}
@@ -311,7 +311,7 @@ func (w *formWorkload) saveForm(ctx context.Context, f form, isOffline bool, edi
 	}
 	w.shown[f] = answer
 	w.savedAt[key] = time.Now()
-	if by.IsBrowser {
+	if c.name == browserName {
 		w.counts["saves by the browser's store in "+c.editor.Language()]++
 	}
 	if !w.options.Orders {

@@ -66,8 +66,7 @@ func (sh *commands) tortureCommand() *cli.Command {
 			"the end, a device and then its node are killed at each step of delivering a write. Every edit must count once.\n\n" +
 			"With --devices and --forms, people instead edit fields, sums and lists through forms that stay open: at the nodes, at the " +
 			"devices, and in the browser's store, which needs Node.js. All of these are cut off at times. Every field must end with its " +
-			"latest change. The exceptions that the guarantees allow are counted, and must stay below 1% of the contested fields. " +
-			"No removed card of a board may return, and each device must be told once of each of its changes that has lost.\n\n" +
+			"latest change. No removed card of a board may return, and each device must be told once of each of its changes that has lost.\n\n" +
 			"With --real, --storage disk and --content, clients also use a content table with two copies. After each episode every " +
 			"value must be readable and have both copies. One node then has bits of its chunks flipped (bit-flip) or loses its disk " +
 			"(lost-disk). No download may return a wrong byte, and in the end no unreferenced chunk may be left.\n\n" +

@@ -92,7 +92,6 @@ for (const [name, Device] of [["a Go device", InGo], ["a browser", InBrowser]]) 
     const form = await change(device.table, key, { price: "older" });
     await nextDay();
     await change(office, key, { price: "newer" });
-    await sleep(4100); // within five seconds of the price, a browser may fold the two saves, as the guarantees allow
     await save(device.table, form, { note: "new" });
     await reconnect(device);
     assert.deepEqual(await read(office, key), { ...LAMP, price: "newer", note: "new" });

@@ -256,12 +256,38 @@ test("a write is held until the current feed has its base, for at most five seco
   for (const isConfirmed of [true, false]) {
     const { device } = behindCopy();
     device.connect(device.node);
-    device.wait(1000);
+    device.wait(400);
     assert.equal(device.push(), undefined);
-    assert.equal(device.tabs[0].pushes.due(device.now, false), 4000);
+    assert.equal(device.tabs[0].pushes.due(device.now, false), 4600);
     if (isConfirmed) device.sync();
-    else device.wait(4000);
+    else device.wait(4600);
     assert.deepEqual(editsOf(device.push().value), isConfirmed ? ["e1", "e2"] : ["e1"]);
+  }
+});
+
+test("a change is folded only if it, or a later one of the same field, is less than half a second old", () => {
+  // Each step is a pause in milliseconds, or the fields of a save. The saves alternate between the tabs.
+  const cases = [
+    { steps: [{ price: 1 }, 499], isFolded: true },
+    { steps: [{ price: 1 }, 500], isFolded: false },
+    { steps: [{ price: 1 }, 200, { note: 1 }, 200], isFolded: true },
+    { steps: [{ price: 1 }, 2000, { note: 1 }], isFolded: false },
+    { steps: [{ note: 1 }, 2000, { note: 2 }, 2000, { note: 3 }], isFolded: true },
+    { steps: [{ note: 1 }, 2000, { note: 2 }, 2000], isFolded: false },
+    { steps: [{ price: 1, note: 1 }, 2000, { note: 2 }], isFolded: false },
+  ];
+  for (const { steps, isFolded } of cases) {
+    const device = new Device();
+    device.cluster.write(device.node, { number: "first", value: encode({ note: 9, price: 9 }), base: EMPTY });
+    device.sync();
+    let tab = 0;
+    for (const step of steps) {
+      if (typeof step === "number") device.wait(step);
+      else device.save(undefined, { tab: tab++ % 2, value: encode({ ...decode(device.read().value), ...step }) });
+    }
+    device.editElsewhere();
+    device.sync();
+    assert.equal(isEqual(device.push().base, device.copy.value), isFolded, JSON.stringify(steps));
   }
 });
 

@@ -141,6 +141,29 @@ test("an edit from a short time offline is not folded, which would make it newer
   assert.deepEqual([pushed, (await remote.get(t.name)).json()], [[{ n: 7 }], { n: 107 }]);
 });
 
+test("an edit is not folded if it was made while the request for a feed was stalled", OPTIONS, async (t) => {
+  await remote.put(t.name, { n: 10 });
+  const browser = new Browser([first]), store = await openTab(t, browser), pushed = [];
+  const seen = await store.table("notes").get(t.name), asked = Promise.withResolvers(), saved = Promise.withResolvers();
+  await remote.put(t.name, { n: 110 });
+  await store.sync();
+  browser.intercept = async (path, send) => {
+    if (path === "/v1/push") pushed.push(store.status().pending[0].value.json());
+    if (path !== "/v1/feed") return send();
+    asked.resolve();
+    await saved.promise;
+    return send();
+  };
+  browser.goOffline();
+  browser.isOffline = false;
+  await asked.promise;
+  await store.table("notes").save(seen, { n: 7 });
+  await sleep(5);
+  saved.resolve();
+  await store.sync();
+  assert.deepEqual([pushed, (await remote.get(t.name)).json()], [[{ n: 7 }], { n: 107 }]);
+});
+
 test("the feed confirms a write without a sync", OPTIONS, async (t) => {
   const browser = new Browser(nodes), table = (await openTab(t, browser)).table("notes");
   browser.intercept = (path, send) => path.endsWith("/sync") ? new Promise(() => {}) : send();

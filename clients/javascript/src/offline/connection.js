@@ -41,7 +41,7 @@ export class Connection {
   acceptsPatches = false;
   /** The wall clock's time at which the last answered sync was sent. An answer may wait while the tab is frozen. */
   answeredAt = 0;
-  /** The same for the first. */
+  /** When the first answer arrived. Its request may have been stalled for as long as the device was offline. */
   firstAnsweredAt = 0;
 
   #leader;
@@ -200,7 +200,7 @@ export class Connection {
       if (frame.feed) [this.feed, this.acceptsPatches] = [frame.feed, frame.acceptsPatches];
       if (frame.answered) {
         this.answeredAt = askedAt;
-        this.firstAnsweredAt ||= askedAt;
+        this.firstAnsweredAt ||= now().wall;
         this.#leader.noteAnswer();
         if (this.isCurrent) this.#leader.noteDownload(undefined);
         if (this.isCurrent && !this.#fullError) this.#leader.noteCaughtUp();

@@ -4,9 +4,7 @@
 // People save one after another, so the order of their saves is known. Each edits whatever its form shows, however old
 // that is. Every value that a field is set to is unique, and so identifies its save.
 //
-// A field is contested if the author of its latest change had not seen the change before it. The guarantees let an older
-// change win in a few cases. Only one can occur here: a browser has folded it with a save that is later than the latest
-// change. Those exceptions are counted, and must stay rare.
+// A field is contested if the author of its latest change had not seen the change before it.
 //
 // Between the checks, a read just after a save must have that save's change, and no addition that nobody has made.
 //
@@ -36,14 +34,8 @@ const (
 		`{"id":"a","title":"","note":"","count":0},{"id":"b","title":"","note":"","count":0}]`
 )
 
-const (
-	// foldWindow is the age up to which a browser folds its writes.
-	foldWindow = 5 * time.Second
-	// Fewer than one in contestsPerException may be an exception.
-	contestsPerException = 100
-	// savesInStory is the number of a document's last saves that a violation lists.
-	savesInStory = 30
-)
+// savesInStory is the number of a document's last saves that a violation lists.
+const savesInStory = 30
 
 // record has two fields and a sum. The document is one, and so is each of its cards.
 type record struct {
@@ -107,9 +99,9 @@ func (d *document) sums() map[string]*int {
 // Author says who makes a save, and when.
 type Author struct {
 	// Person is empty for a client of a node, which has no name.
-	Name, Person         string
-	Time                 time.Time
-	IsBrowser, IsOffline bool
+	Name, Person string
+	Time         time.Time
+	IsOffline    bool
 }
 
 // save is one change of a document.
@@ -173,7 +165,6 @@ func (f *findings) add(format string, args ...any) { *f = append(*f, fmt.Sprintf
 type History struct {
 	documents                                  map[string]*expected
 	numSaves, numContests, numOffline, numLost int
-	numExceptions                              int
 	hasOrders                                  bool
 	orders                                     orderCounts
 }
@@ -325,29 +316,10 @@ func (h *History) checkField(want *expected, place, found string) (latest string
 	if isContested && last.IsOffline {
 		h.numOffline++
 	}
-	switch {
-	case found == last.value:
-	case want.mayBeFoldedPast(found, last):
-		h.numExceptions++
-	default:
+	if found != last.value {
 		h.numLost++
-		return last.value, false
 	}
-	return last.value, true
-}
-
-// mayBeFoldedPast reports whether a browser has set a field to a value, and may have folded that change with a save
-// that followed somebody else's later one.
-func (e *expected) mayBeFoldedPast(value string, later save) bool {
-	saves := e.saves[e.numChecked:]
-	i := slices.IndexFunc(saves, func(s save) bool { return s.IsBrowser && s.place == later.place && s.value == value })
-	if i < 0 || later.IsBrowser {
-		return false
-	}
-	return slices.ContainsFunc(saves, func(s save) bool {
-		isInWindow := s.Time.After(later.Time) && s.Time.Sub(saves[i].Time) < foldWindow
-		return s.IsBrowser && isInWindow
-	})
+	return last.value, found == last.value
 }
 
 func (e *expected) story() string {
@@ -361,10 +333,10 @@ func (e *expected) story() string {
 	return b.String()
 }
 
-// CheckTotals returns an error if the run has had too few contests or too many exceptions.
+// CheckTotals returns an error if the run has had too few contests.
 func (h *History) CheckTotals() (err error) {
-	if h.numExceptions*contestsPerException >= h.numContests {
-		err = fmt.Errorf("%d of %d contests are exceptions, which is not below 1%%", h.numExceptions, h.numContests)
+	if h.numContests == 0 {
+		err = errors.New("no field was contested")
 	}
 	if h.hasOrders {
 		err = errors.Join(err, h.orders.checkCoverage(h.numSaves))
@@ -376,7 +348,7 @@ func (h *History) CheckTotals() (err error) {
 func (h *History) Counts() map[string]int {
 	counts := map[string]int{
 		"saves": h.numSaves, "contests": h.numContests, "contests whose latest change was offline": h.numOffline,
-		"exceptions for a browser's folding": h.numExceptions, "fields without their latest change": h.numLost,
+		"fields without their latest change": h.numLost,
 	}
 	if h.hasOrders {
 		maps.Copy(counts, h.orders.byName())

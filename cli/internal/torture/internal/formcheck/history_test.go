@@ -37,23 +37,17 @@ type constant uint64
 
 func (c constant) Uint64() uint64 { return uint64(c) }
 
-func TestOnlyABrowserThatSavesAgainWithinFiveSecondsIsExcused(t *testing.T) {
+func TestALaterSaveOfAnotherFieldDoesNotExcuseAnOlderChange(t *testing.T) {
 	const title, note constant = 1 << 59, 1 << 60
-	for _, tc := range []struct {
-		isBrowser     bool
-		again         int64
-		numViolations int
-	}{{true, 4, 0}, {true, 5, 1}, {false, 4, 1}} {
-		h := formcheck.NewHistory([]string{"k"})
-		edit := func(shown string, field constant, second int64, isBrowser bool) string {
-			value, err := h.Edit("k", shown, formcheck.Author{Time: time.Unix(second, 0), IsBrowser: isBrowser}, rand.New(field))
-			require.NoError(t, err)
-			return value
-		}
-		older := edit(formcheck.Initial, title, 0, tc.isBrowser)
-		edit(formcheck.Initial, title, 1, false)
-		require.Len(t, h.Check("k", edit(older, note, tc.again, tc.isBrowser)), tc.numViolations)
-		require.Equal(t, 1, h.Counts()["contests"])
-		require.Equal(t, tc.numViolations == 0, h.CheckTotals() != nil, "one exception in one contest is too many")
+	h := formcheck.NewHistory([]string{"k"})
+	edit := func(shown string, field constant, second int64) string {
+		value, err := h.Edit("k", shown, formcheck.Author{Time: time.Unix(second, 0)}, rand.New(field))
+		require.NoError(t, err)
+		return value
 	}
+	older := edit(formcheck.Initial, title, 0)
+	edit(formcheck.Initial, title, 1)
+	require.Len(t, h.Check("k", edit(older, note, 2)), 1)
+	require.Equal(t, 1, h.Counts()["contests"])
+	require.NoError(t, h.CheckTotals())
 }

@@ -13,6 +13,7 @@
 import { creationOf } from "../feed-codec.js";
 import { idOf, isEqual } from "../wire.js";
 import { awaitedCopy, isBasedOn } from "./links.js";
+import { canShareTime } from "./places.js";
 import { MAX_VALUE_BYTES, sizeOf } from "./records.js";
 
 /** @import { Delivery } from "../feed-codec.js" */
@@ -27,8 +28,10 @@ import { MAX_VALUE_BYTES, sizeOf } from "./records.js";
  * @typedef {(value: Uint8Array, write: Write, options?: {mayOverwrite?: boolean}) => Folded | undefined} Apply
  */
 
-/** A folded edit wins against all that the copy has. So an older write is not folded, and none is held for longer. */
+/** A write that was begun earlier is not folded, and none is held for longer. */
 const MAX_AGE_MS = 5000;
+/** How much newer a fold may make a change. A device's estimate of the cluster's time can be as wrong. */
+const MAX_TIME_SHIFT_MS = 500;
 const MAX_PARTS = 32;
 
 /** Folds holds and folds the writes of all tabs, in the leading one. */
@@ -83,7 +86,8 @@ export class Folds {
       return;
     }
     const isEditOfCopy = parts.length === 1 && isEqual(first.base, copy.value);
-    const folded = isEditOfCopy ? undefined : applyAll(copy.value, parts, apply);
+    if (isEditOfCopy || !mayBeRedated(parts, this.#records.clusterTime(now))) return;
+    const folded = applyAll(copy.value, parts, apply);
     if (folded) this.#combine(parts, copy, folded.value);
   }
 
@@ -170,6 +174,23 @@ export function contextsOf(write) {
 function isFoldable(now, write) {
   const age = ageOf(now, write), isFresh = write.state === "waiting" && age >= 0 && age < MAX_AGE_MS;
   return isFresh && changesOnlyValue(write) && hasKnownBase(write) && !wasRefused(write);
+}
+
+/**
+ * Reports whether writes may count as made just now, as a folded one does: a node dates it after the copy.
+ *
+ * Anna saves a price in a tunnel, and Ben saves another two seconds later. She then gets a copy that has a new note,
+ * but not yet his price. If her write were folded, her price would win. An older part does no such harm if the next one
+ * changes the same fields again, as typing does.
+ * @param {Write[]} parts
+ * @param {number} clusterTime
+ */
+function mayBeRedated(parts, clusterTime) {
+  return parts.every(({ base, value, editTime }, i) => {
+    if (clusterTime - editTime < MAX_TIME_SHIFT_MS) return true;
+    const next = parts[i + 1];
+    return next !== undefined && isEqual(next.base, value) && canShareTime(base, value, next.value);
+  });
 }
 
 /** @param {Write} write */
