@@ -101,7 +101,7 @@ func (sh *sharedState) tokenOfRead(t *table, r seenKey, shown *kv.Entry) string 
 func (sh *sharedState) tokenOfWrite(t *table, w *replica.Write, d replica.Written) string {
 	isOwn := len(d.Versions) == 1 && (d.Versions[0].Dot == d.Dot || d.Dot.IsZero()) // a home tells the dot only if it may differ
 	hasEditTokens := t.isThreeWay() && !t.hasTypedValues() && w.Fork == nil
-	wasRebased := hasEditTokens && isOwn && w.Context != nil && (d.Versions[0].Deleted || !bytes.Equal(d.Versions[0].Value, w.Value))
+	wasRebased := hasEditTokens && isOwn && w.Context != nil && differsFromSent(d.Versions[0].Dot, d.Versions, w.Value, w.Delete)
 	leavesOnlyOwnValue, leavesNothing := isOwn && !w.Delete && !wasRebased, w.Delete && len(d.Versions) == 0
 	info := sh.infoOfWrite(t, w, &d)
 	// Only an edit token says that its hash is that of a deleted value.
