@@ -71,6 +71,8 @@ type replay struct {
 	changes map[*Head]*editChanges
 	// keyExists says that readers get a value for the key.
 	keyExists bool
+	// isPastLeadIn says that the result so far may lack dropped edits.
+	isPastLeadIn bool
 	// value is the result so far, and last the latest one that existed.
 	value, last Value
 	// inTrash is the delete that the trash would list at this point of the lead-in, or nil.
@@ -459,6 +461,7 @@ func (r *replay) applyEarlier(e *Edit) error {
 
 // runRest applies the edits that stay. The first is one of them if a correction has begun there, and it has since been redone.
 func (r *replay) runRest() error {
+	r.isPastLeadIn = true
 	if r.k.isExpiry(r.heads[r.first]) {
 		r.set(r.last) // the key existed until then, so a delete just before has lost
 	}
@@ -594,6 +597,15 @@ func (r *replay) apply(e *Edit) error {
 
 func (r *replay) merge(e *Edit, stamps fieldstamp.List) error {
 	merged, overlaps, err := r.handlerWith(Stamps{stamps, e.Time, newerSide})(r.last, e.value(), e.base())
+	if mayLoseToUndo := err == nil && len(overlaps) > 0 && r.isPastLeadIn && r.k.table.RemovalsWin; mayLoseToUndo {
+		var hasAdded bool
+		if hasAdded, err = r.keepEditedAdditions(e); hasAdded {
+			for _, place := range overlaps {
+				r.overlaps.add(place)
+			}
+			merged, overlaps, err = r.handlerWith(Stamps{stamps, e.Time, newerSide})(r.last, e.value(), e.base())
+		}
+	}
 	if err == nil && r.isOlderAt(overlaps, e) {
 		merged, overlaps, err = r.handlerWith(Stamps{stamps, e.Time, olderSide})(e.value(), r.last, e.base())
 	}

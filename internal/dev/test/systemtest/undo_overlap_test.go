@@ -2,6 +2,7 @@ package systemtest_test
 
 import (
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 
@@ -207,4 +208,58 @@ func TestRedoNamesTheLaterUndoOfTheSameEdits(t *testing.T) {
 	d.requireValue(key, `{"n":99}`)
 	must(d.anna.Undo(ctx, "photos", key, older))
 	d.requireValue(key, `{"n":89}`)
+}
+
+func TestUndoOfAUserKeepsWhatOthersHaveEditedInHisAdditions(t *testing.T) {
+	t.Parallel()
+	const a, spam, n, edited = `{"id":"a"}`, `{"id":"s"}`, `{"id":"n","t":"N"}`, `{"id":"n","t":"Anna"}`
+	list := func(elements ...string) string { return "[" + strings.Join(elements, ",") + "]" }
+	board := func(todo, done string) string { return `{"todo":` + todo + `,"done":` + done + `}` }
+	lanes := func(first, second string) string {
+		return `{"lanes":[{"id":"1","cards":` + first + `},{"id":"2","cards":` + second + `}]}`
+	}
+	d := openSharedDocs(t, "")
+	for name, c := range map[string]struct{ first, ofBen, ofAnna, want string }{
+		"an edited card": {board(list(a), "[]"), board(list(a, n, spam), "[]"), board(list(a, edited, spam), "[]"), board(list(a, edited), "[]")},
+		"a moved card":   {board(list(a), "[]"), board(list(a, n, spam), "[]"), board(list(a, spam), list(n)), board(list(a), list(n))},
+		"a member":       {`{"x":1}`, `{"x":2,"card":{"t":"N"}}`, `{"x":2,"card":{"t":"N","by":"Anna"}}`, `{"x":1,"card":{"t":"N","by":"Anna"}}`},
+		"a card without an ID": {
+			`{"x":1,"todo":[{"t":"A"}]}`, `{"x":2,"todo":[{"t":"A"},{"t":"N","by":"Ben"}]}`,
+			`{"x":2,"todo":[{"t":"A"},{"t":"N","by":"Anna"}]}`, `{"x":1,"todo":[{"t":"A"},{"t":"N","by":"Anna"}]}`,
+		},
+		"a lane to which he has moved a card": {
+			`{"lanes":[{"id":"1","cards":[` + a + `]}]}`, lanes("[]", list(a)), lanes("[]", list(a, n)), lanes(list(a), list(n)),
+		},
+		"her removal of a card that he has edited": {
+			board(list(a, edited), "[]"), board(list(a, n, spam), "[]"), board(list(a, spam), "[]"), board(list(a), "[]"),
+		},
+	} {
+		key := d.create(name, c.first)
+		require.NoError(t, d.put(d.ben, key, c.ofBen))
+		d.create(name, c.ofAnna)
+		undone := d.undoUser(d.anna, "ben", key)
+		d.requireValue(key, c.want)
+		require.NotEmpty(t, undone[0].Overlaps, name)
+	}
+}
+
+func TestUndoOfAUserKeepsALateEditOfHisCardUnlessAnotherHasRemovedThat(t *testing.T) {
+	t.Parallel()
+	const empty, added, edited = `{"x":1,"todo":[]}`, `{"x":2,"todo":[{"id":"n","t":"N"}]}`, `{"x":2,"todo":[{"id":"n","t":"Anna"}]}`
+	d := openSharedDocs(t, "")
+	for name, c := range map[string]struct {
+		ofEve []string
+		want  string
+	}{
+		"kept":    {[]string{`{"x":2,"y":1,"todo":[{"id":"n","t":"N"}]}`}, `{"x":1,"y":1,"todo":[{"id":"n","t":"Anna"}]}`},
+		"removed": {[]string{`{"x":2,"todo":[]}`}, empty},
+	} {
+		key := d.create(name, empty)
+		require.NoError(t, d.put(d.ben, key, added))
+		form := d.get(key)
+		d.putAll(d.eve, key, c.ofEve...)
+		must(d.anna.Save(t.Context(), "photos", form, []byte(edited)))
+		d.undoUser(d.anna, "ben", key)
+		d.requireValue(key, c.want)
+	}
 }

@@ -1,0 +1,84 @@
+package history
+
+// Ben adds a card, and Anna writes in it. Without his edit, the handler takes hers for an edit of a removed card, and where
+// removals win it discards that. So what she has edited stays as she has saved it, as a whole key does.
+
+import (
+	"bytes"
+	"encoding/json"
+	"slices"
+
+	"github.com/kvnode/kvnode/internal/base/format/strictjson"
+	"github.com/kvnode/kvnode/internal/model/jsonplace"
+	"github.com/kvnode/kvnode/internal/model/textruns"
+)
+
+// keepEditedAdditions gives the result so far those additions of dropped edits that an edit has changed or moved. It reports
+// whether there were any.
+func (r *replay) keepEditedAdditions(e *Edit) (bool, error) {
+	if !json.Valid(e.Base) || !json.Valid(e.Value) || !json.Valid(r.last.Bytes) {
+		return false, nil
+	}
+	base, document := textruns.Strip(e.Base), r.last.Bytes
+	for _, place := range jsonplace.Removed(base, textruns.Strip(document)) {
+		at := e.at(place)
+		if isEdited := at.keeps() && (at.changes() || !slices.Equal(at.inBase, at.inValue)); !isEdited {
+			continue
+		}
+		isDropped, err := r.isDroppedAddition(place, e)
+		if err != nil {
+			return false, err
+		}
+		if with, hasParent := place.Insert(document, jsonplace.WithoutMoved(at.before, document, base), base); isDropped && hasParent {
+			document = with
+		}
+	}
+	if e.IsCurrent {
+		document = withEditedArrays(document, e)
+	}
+	hasAdded := !bytes.Equal(document, r.last.Bytes)
+	r.last = present(document)
+	return hasAdded, nil
+}
+
+// isDroppedAddition tells why the result so far lacks a place of an edit's base. If the edit is late, Carl may have removed
+// the card meanwhile, and then it must stay removed.
+func (r *replay) isDroppedAddition(place jsonplace.Place, e *Edit) (bool, error) {
+	if e.IsCurrent {
+		return true, nil
+	}
+	for i := r.indexOf[e.ID] - 1; i >= r.first; i-- {
+		earlier, err := r.loadAt(i, place)
+		if err != nil {
+			return false, err
+		}
+		isDropped := r.isDropped[r.heads[i].ID]
+		if isDropped && earlier.adds() || !isDropped && earlier.removes() {
+			return isDropped, nil
+		}
+	}
+	return false, nil
+}
+
+// withEditedArrays is for elements without IDs, which only the handler can match. If the edit may have changed one that the
+// document lacks, the whole array stays.
+func withEditedArrays(document []byte, e *Edit) []byte {
+	for _, c := range jsonplace.Changes(e.Base, document) {
+		inBase, inDocument, inEdit := elementsOf(c.Before), elementsOf(c.After), elementsOf(e.at(c.Place).after)
+		mayBeEdited := func(element []byte) bool {
+			return jsonplace.IsUnnamedContainer(element) && !isAmong(element, inDocument...) && !isAmong(element, inEdit...)
+		}
+		if c.After != nil && len(inDocument) < len(inBase) && slices.ContainsFunc(inBase, mayBeEdited) {
+			document, _ = c.Place.Set(document, c.Before) // the document has the place
+		}
+	}
+	return document
+}
+
+// elementsOf returns nil unless the value is an array.
+func elementsOf(value []byte) [][]byte {
+	if !bytes.HasPrefix(value, []byte("[")) {
+		return nil
+	}
+	return slices.Collect(strictjson.Elements(value))
+}
