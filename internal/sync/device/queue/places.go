@@ -4,13 +4,16 @@ package queue
 // the form then saves a note. Combined with the note, the older price would win. So two edits of JSON are combined only
 // if the second changes every place that the first has changed, as typing does.
 //
-// Edits that only add members are combined too, because each keystroke in a Yjs field adds one.
+// The updates of a Yjs field do not count. Each keystroke adds one under a random name, which nobody else changes.
 
 import (
 	"bytes"
 	"encoding/json"
 	"reflect"
+	"regexp"
 )
+
+var yjsUpdateName = regexp.MustCompile(`^[0-9a-f]{16}$`)
 
 // noMember stands for a member or an element that a value lacks. Unlike nil, it differs from null.
 type noMember struct{}
@@ -23,14 +26,10 @@ func canShareTime(base, first, second []byte) bool {
 			return true // the whole value is one place
 		}
 	}
-	if changesAllAgain(values[0], values[1], values[2]) {
-		return true
-	}
-	return onlyAddsMembers(values[0], values[1]) && onlyAddsMembers(values[1], values[2])
+	return changesAllAgain(values[0], values[1], values[2])
 }
 
-// changesAllAgain reports whether second differs from first in every leaf in which first differs from base. A member
-// that first has added is exempt if second adds another to the same object.
+// changesAllAgain reports whether second differs from first in every leaf in which first differs from base.
 func changesAllAgain(base, first, second any) bool {
 	switch first := first.(type) {
 	case map[string]any:
@@ -43,34 +42,35 @@ func changesAllAgain(base, first, second any) bool {
 			base, _ := base.([]any)
 			return changesElementsAgain(base, first, second)
 		}
+	default:
+		return reflect.DeepEqual(base, first) || !reflect.DeepEqual(first, second)
 	}
-	return reflect.DeepEqual(base, first) || !reflect.DeepEqual(first, second)
+	// The container is gone, but its records may only have moved, as when a column is renamed.
+	return reflect.DeepEqual(base, first)
 }
 
 // changesMembersAgain takes a nil base if that was no object.
 func changesMembersAgain(base, first, second map[string]any) bool {
-	if len(first)+len(second) == 0 {
-		return reflect.DeepEqual(base, first)
+	if len(first)+len(second) == 0 && base == nil {
+		return false // the empty object is the change
 	}
-	for name := range base {
-		_, isKept := first[name]
-		_, isAddedAgain := second[name]
-		if !isKept && !isAddedAgain {
+	for name, value := range base {
+		isOnlyRemoved := memberOf(first, name) == noMember{} && memberOf(second, name) == noMember{}
+		if isOnlyRemoved && !isYjsUpdate(name, value) {
 			return false
 		}
 	}
-	addsAnother := false
-	for name := range second {
-		addsAnother = addsAnother || memberOf(first, name) == noMember{}
-	}
 	for name, value := range first {
-		// Each save adds a member to a Yjs field, and also sets the time of the last change.
-		isOneOfAdditions := addsAnother && memberOf(base, name) == noMember{}
-		if !isOneOfAdditions && !changesAllAgain(memberOf(base, name), value, memberOf(second, name)) {
+		if !isYjsUpdate(name, value) && !changesAllAgain(memberOf(base, name), value, memberOf(second, name)) {
 			return false
 		}
 	}
 	return true
+}
+
+func isYjsUpdate(name string, value any) bool {
+	_, isString := value.(string)
+	return isString && yjsUpdateName.MatchString(name)
 }
 
 // changesElementsAgain takes a nil base if that was no array.
@@ -84,7 +84,7 @@ func changesElementsAgain(base, first, second []any) bool {
 		if i < len(base) {
 			before = base[i]
 		}
-		if !changesAllAgain(before, first[i], second[i]) {
+		if mayBeAnotherRecord(before, first[i], second[i]) || !changesAllAgain(before, first[i], second[i]) {
 			return false
 		}
 	}
@@ -106,23 +106,18 @@ func mayHaveMoved(before, after []any) bool {
 	return numChanged > 1
 }
 
-func onlyAddsMembers(before, after any) bool {
-	switch before := before.(type) {
-	case map[string]any:
-		after, isExtended := after.(map[string]any)
-		for name, value := range before {
-			isExtended = isExtended && onlyAddsMembers(value, memberOf(after, name))
+// mayBeAnotherRecord is for a record that the first edit has changed, and the second may have swapped with one of another
+// array. Then a member differs that the first has left alone: the ID.
+func mayBeAnotherRecord(base, first, second any) bool {
+	before, _ := base.(map[string]any)
+	record, _ := first.(map[string]any)
+	after, _ := second.(map[string]any)
+	for name, value := range record {
+		if reflect.DeepEqual(memberOf(before, name), value) && !reflect.DeepEqual(value, memberOf(after, name)) {
+			return !reflect.DeepEqual(base, first)
 		}
-		return isExtended
-	case []any:
-		after, isArray := after.([]any)
-		isExtended := isArray && len(before) == len(after)
-		for i, element := range before {
-			isExtended = isExtended && onlyAddsMembers(element, after[i])
-		}
-		return isExtended
 	}
-	return before == after
+	return false
 }
 
 func memberOf(object map[string]any, name string) any {

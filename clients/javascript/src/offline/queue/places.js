@@ -2,10 +2,12 @@
 // the form then saves a note. Combined with the note, the older price would win. So two edits of JSON are combined only
 // if the second changes every place that the first has changed, as typing does.
 //
-// Edits that only add members are combined too, because each keystroke in a Yjs field adds one. In Go, these rules are
-// in places.go.
+// The updates of a Yjs field do not count. Each keystroke adds one under a random name, which nobody else changes.
+// In Go, these rules are in places.go.
 
 /** @import { Bytes } from "../wire.js" */
+
+const YJS_UPDATE_NAME = /^[0-9a-f]{16}$/;
 
 /**
  * Reports whether the edit from the first value to the second may take the time of that from the second to the third.
@@ -14,7 +16,7 @@
 export function canShareTime(...values) {
   try {
     const [base, first, second] = values.map((bytes) => bytes && JSON.parse(new TextDecoder().decode(bytes)));
-    return changesAllAgain(base, first, second) || onlyAddsMembers(base, first) && onlyAddsMembers(first, second);
+    return changesAllAgain(base, first, second);
   } catch {
     return true; // it is not JSON, so the whole value is one place
   }
@@ -46,23 +48,24 @@ function agreeingSides(first, second, edit) {
 }
 
 /**
- * Reports whether `second` differs from `first` in every leaf in which `first` differs from `base`. A member that
- * `first` has added is exempt if `second` adds another to the same object.
+ * Reports whether `second` differs from `first` in every leaf in which `first` differs from `base`.
  * @param {any} base
  * @param {any} first
  * @param {any} second
  * @returns {boolean}
  */
 function changesAllAgain(base, first, second) {
-  if (!areSameContainers(first, second)) return first !== second || base === first;
-  const before = areSameContainers(base, first) ? base : {};
-  const areEmpty = Object.keys(first).length + Object.keys(second).length === 0;
-  if (areEmpty || Array.isArray(first) && mayHaveMoved(first, second)) return isSame(base, first);
-  const addsAnother = Object.keys(second).some((name) => !Object.hasOwn(first, name));
-  return Object.keys({ ...before, ...first }).every((name) => {
-    // Each save adds a member to a Yjs field, and also sets the time of the last change.
-    if (addsAnother && !Object.hasOwn(before, name)) return true;
-    return changesAllAgain(memberOf(before, name), memberOf(first, name), memberOf(second, name));
+  if (!isContainer(first)) return first !== second || base === first;
+  // If the container is gone, its records may only have moved, as when a column is renamed.
+  if (!areSameContainers(first, second)) return isSame(base, first);
+  const before = areSameContainers(base, first) ? base : undefined;
+  const isNewAndEmpty = !before && Object.keys(first).length + Object.keys(second).length === 0;
+  if (isNewAndEmpty || Array.isArray(first) && mayHaveMoved(first, second)) return isSame(base, first);
+  return Object.entries({ ...before, ...first }).every(([name, value]) => {
+    const isYjsUpdate = typeof value === "string" && YJS_UPDATE_NAME.test(name);
+    const [old, changed, next] = [before ?? {}, first, second].map((container) => memberOf(container, name));
+    if (Array.isArray(first) && mayBeAnotherRecord(old, changed, next)) return false;
+    return isYjsUpdate || changesAllAgain(old, changed, next);
   });
 }
 
@@ -78,22 +81,33 @@ function mayHaveMoved(before, after) {
 }
 
 /**
- * @param {any} before
- * @param {any} after
- * @returns {boolean}
+ * Is for a record that the first edit has changed, and the second may have swapped with one of another array. Then a
+ * member differs that the first has left alone: the ID.
+ * @param {any} base
+ * @param {any} first
+ * @param {any} second
  */
-function onlyAddsMembers(before, after) {
-  if (!areSameContainers(before, after)) return before === after;
-  if (Array.isArray(before) && before.length !== after.length) return false;
-  return Object.keys(before).every((name) => onlyAddsMembers(before[name], memberOf(after, name)));
+function mayBeAnotherRecord(base, first, second) {
+  if (![base, first, second].every((value) => areSameContainers(value, {})) || isSame(base, first)) return false;
+  return Object.entries(first).some(([name, value]) => {
+    return isSame(memberOf(base, name), value) && !isSame(value, memberOf(second, name));
+  });
 }
 
 /**
- * @param {unknown} a
- * @param {unknown} b
+ * @param {any} a
+ * @param {any} b
+ * @returns {boolean}
  */
 function isSame(a, b) {
-  return onlyAddsMembers(a, b) && onlyAddsMembers(b, a);
+  if (!areSameContainers(a, b)) return a === b;
+  const names = Object.keys(a);
+  return names.length === Object.keys(b).length && names.every((name) => isSame(a[name], memberOf(b, name)));
+}
+
+/** @param {unknown} value */
+function isContainer(value) {
+  return typeof value === "object" && value !== null;
 }
 
 /**
@@ -102,7 +116,7 @@ function isSame(a, b) {
  * @param {unknown} b
  */
 function areSameContainers(a, b) {
-  return [a, b].every((value) => typeof value === "object" && value !== null) && Array.isArray(a) === Array.isArray(b);
+  return isContainer(a) && isContainer(b) && Array.isArray(a) === Array.isArray(b);
 }
 
 /**
