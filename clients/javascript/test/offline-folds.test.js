@@ -252,29 +252,28 @@ test("the writes of two tabs are shown and sent as one edit of the copy, with th
   device.drain();
 });
 
-test("a write is held until the current feed has its base, for at most five seconds", () => {
+test("a write is held until the current feed has its base, for at most half a second", () => {
   for (const isConfirmed of [true, false]) {
     const { device } = behindCopy();
     device.connect(device.node);
     device.wait(400);
     assert.equal(device.push(), undefined);
-    assert.equal(device.tabs[0].pushes.due(device.now, false), 4600);
+    assert.equal(device.tabs[0].pushes.due(device.now, false), 100);
     if (isConfirmed) device.sync();
-    else device.wait(4600);
+    else device.wait(100);
     assert.deepEqual(editsOf(device.push().value), isConfirmed ? ["e1", "e2"] : ["e1"]);
   }
 });
 
-test("a change is folded only if it, or a later one of the same field, is less than half a second old", () => {
+test("a write that is half a second old is folded only if its author keeps saving", () => {
   // Each step is a pause in milliseconds, or the fields of a save. The saves alternate between the tabs.
   const cases = [
     { steps: [{ price: 1 }, 499], isFolded: true },
     { steps: [{ price: 1 }, 500], isFolded: false },
     { steps: [{ price: 1 }, 200, { note: 1 }, 200], isFolded: true },
     { steps: [{ price: 1 }, 2000, { note: 1 }], isFolded: false },
-    { steps: [{ note: 1 }, 2000, { note: 2 }, 2000, { note: 3 }], isFolded: true },
-    { steps: [{ note: 1 }, 2000, { note: 2 }, 2000], isFolded: false },
-    { steps: [{ price: 1, note: 1 }, 2000, { note: 2 }], isFolded: false },
+    { steps: [{ price: 1 }, 2000, { note: 1 }, 2000, { price: 2 }], isFolded: true },
+    { steps: [{ price: 1 }, 2500, { note: 1 }, 2500, { price: 2 }], isFolded: false },
   ];
   for (const { steps, isFolded } of cases) {
     const device = new Device();
@@ -291,10 +290,29 @@ test("a change is folded only if it, or a later one of the same field, is less t
   }
 });
 
+test("whoever saves faster than a slow link delivers still sees the edits of others", () => {
+  const device = new Device();
+  device.sync();
+  device.save();
+  for (let trip = 0, ofOther; trip < 20; trip++) {
+    const sent = device.push();
+    if (trip > 0) assert.ok(editsOf(sent.value).includes(ofOther), `trip ${trip}`);
+    device.editElsewhere();
+    ofOther = device.edits.at(-1);
+    for (const tab of [1, 0]) {
+      device.save(undefined, { tab });
+      device.wait(400);
+    }
+    device.answer();
+    device.sync();
+  }
+  device.drain();
+});
+
 test("other writes are neither held nor folded", () => {
   const createdLater = Buffer.from([6, ...Array(8).fill(0), 0x80, 0, 0, 0, 0, 0, 1]).toString("base64url");
   const cases = {
-    "an old write": { age: 5000 },
+    "an old write": { age: 500 },
     "a clock that went back": { age: -1 },
     "a table whose handler is disabled": { edit: { mayBeFolded: false } },
     "a time to live": { edit: { keepsExpiry: false, ttl: 1000 } },

@@ -13,7 +13,6 @@
 import { creationOf } from "../feed-codec.js";
 import { idOf, isEqual } from "../wire.js";
 import { awaitedCopy, isBasedOn } from "./links.js";
-import { canShareTime } from "./places.js";
 import { MAX_VALUE_BYTES, sizeOf } from "./records.js";
 
 /** @import { Delivery } from "../feed-codec.js" */
@@ -28,10 +27,12 @@ import { MAX_VALUE_BYTES, sizeOf } from "./records.js";
  * @typedef {(value: Uint8Array, write: Write, options?: {mayOverwrite?: boolean}) => Folded | undefined} Apply
  */
 
-/** A write that was begun earlier is not folded, and none is held for longer. */
-const MAX_AGE_MS = 5000;
-/** How much newer a fold may make a change. A device's estimate of the cluster's time can be as wrong. */
-const MAX_TIME_SHIFT_MS = 500;
+// A node dates a folded write after the copy, which makes its changes newer. Anna saves a price in a tunnel, and Ben
+// saves another two seconds later. If she then folds hers over a copy that lacks his, hers wins. So a write is folded,
+// or held for that, only while it is about as young as a device's estimate of the time is wrong.
+const MAX_AGE_MS = 500;
+// Without folds, a key's writes take one round trip each. Whoever keeps saving faster would never catch up.
+const MAX_BACKLOG_AGE_MS = 5000, MIN_BACKLOG = 2;
 const MAX_PARTS = 32;
 
 /** Folds holds and folds the writes of all tabs, in the leading one. */
@@ -86,8 +87,7 @@ export class Folds {
       return;
     }
     const isEditOfCopy = parts.length === 1 && isEqual(first.base, copy.value);
-    if (isEditOfCopy || !mayBeRedated(parts, this.#records.clusterTime(now))) return;
-    const folded = applyAll(copy.value, parts, apply);
+    const folded = isEditOfCopy ? undefined : applyAll(copy.value, parts, apply);
     if (folded) this.#combine(parts, copy, folded.value);
   }
 
@@ -98,7 +98,7 @@ export class Folds {
    */
   pauseOf(now, write) {
     const isHeld = this.#awaitedBy(write).length > 0 && this.#isCandidate(now, write);
-    return isHeld ? MAX_AGE_MS - ageOf(now, write) : 0;
+    return isHeld ? maxAgeOf(this.#records.undeliveredOf(idOf(write))) - ageOf(now, write) : 0;
   }
 
   /** Returns the versions to ask the feed about. */
@@ -119,7 +119,8 @@ export class Folds {
   #isCandidate(now, first) {
     if (!isFoldable(now, first) || !this.#records.isNext(first)) return false;
     const parts = this.#records.undeliveredOf(idOf(first));
-    return parts.length <= MAX_PARTS && parts.every((write) => isFoldable(now, write) && write.device === first.device);
+    if (parts.length > MAX_PARTS || ageOf(now, first) >= maxAgeOf(parts)) return false;
+    return parts.every((write) => isFoldable(now, write) && write.device === first.device);
   }
 
   /**
@@ -134,7 +135,7 @@ export class Folds {
     if (value.length > MAX_VALUE_BYTES || !records.hasRoom(sizeOf({ ...first, ...fields }))) return;
     for (const write of others) records.remove(write);
     const editTime = Math.max(...parts.map((write) => write.editTime));
-    records.update(first, { ...fields, editTime, parts, state: "sent" });
+    records.update(first, { ...fields, editTime, backlog: parts.at(-1)?.backlog, parts, state: "sent" });
   }
 }
 
@@ -172,25 +173,13 @@ export function contextsOf(write) {
  * @param {Write} write
  */
 function isFoldable(now, write) {
-  const age = ageOf(now, write), isFresh = write.state === "waiting" && age >= 0 && age < MAX_AGE_MS;
+  const age = ageOf(now, write), isFresh = write.state === "waiting" && age >= 0 && age < MAX_BACKLOG_AGE_MS;
   return isFresh && changesOnlyValue(write) && hasKnownBase(write) && !wasRefused(write);
 }
 
-/**
- * Reports whether writes may count as made just now, as a folded one does: a node dates it after the copy.
- *
- * Anna saves a price in a tunnel, and Ben saves another two seconds later. She then gets a copy that has a new note,
- * but not yet his price. If her write were folded, her price would win. An older part does no such harm if the next one
- * changes the same fields again, as typing does.
- * @param {Write[]} parts
- * @param {number} clusterTime
- */
-function mayBeRedated(parts, clusterTime) {
-  return parts.every(({ base, value, editTime }, i) => {
-    if (clusterTime - editTime < MAX_TIME_SHIFT_MS) return true;
-    const next = parts[i + 1];
-    return next !== undefined && isEqual(next.base, value) && canShareTime(base, value, next.value);
-  });
+/** @param {Write[]} parts */
+function maxAgeOf(parts) {
+  return parts.some(({ backlog = 0 }) => backlog >= MIN_BACKLOG) ? MAX_BACKLOG_AGE_MS : MAX_AGE_MS;
 }
 
 /** @param {Write} write */
@@ -213,7 +202,7 @@ function wasRefused({ isUnfolded, firstPosition }) {
  * @param {number} wall
  */
 function periodOf(wall) {
-  return Math.floor(wall / MAX_AGE_MS);
+  return Math.floor(wall / MAX_BACKLOG_AGE_MS);
 }
 
 /**
@@ -279,7 +268,7 @@ export function possibleParts(records, diverged) {
   let previous = diverged;
   for (const write of records.undeliveredOf(idOf(diverged)).filter(({ state }) => state === "waiting")) {
     const gap = (write.begunAt ?? Infinity) - (previous.begunAt ?? -Infinity);
-    if (write.device !== diverged.device || gap >= MAX_AGE_MS) break;
+    if (write.device !== diverged.device || gap >= MAX_BACKLOG_AGE_MS) break;
     found.push(write);
     previous = write;
   }

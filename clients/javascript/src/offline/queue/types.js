@@ -53,6 +53,7 @@
  * @property {number[]} [mergedFrom] The other writes whose edits `merged` has.
  * @property {string} [mergedOver] The context of the copy's entry whose edits `merged` has.
  * @property {number} [begunAt] The wall clock's time of its first edit. A write without one is never folded.
+ * @property {number} [backlog] How many writes of its key in a row, up to it, were begun behind an undelivered one.
  * @property {Write[]} [parts] The writes that were folded into it, as they were. The first has its position.
  * @property {boolean} [isTyped] That of its first edit.
  * @property {Key} [movedTo] That of its edit.

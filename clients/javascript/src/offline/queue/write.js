@@ -7,7 +7,7 @@ import { combineRefused, isCorrectable, isEditOfMerge, shownWrite } from "./corr
 import { shownToTypists } from "./joins.js";
 import { branchOf, MAX_MERGED_FROM, originOfBase, successorOf } from "./links.js";
 import { canShareTime } from "./places.js";
-import { storedSizeOf } from "./records.js";
+import { isUndelivered, storedSizeOf } from "./records.js";
 
 /** @import { Bytes } from "../wire.js" */
 /** @import { Records } from "./records.js" */
@@ -153,7 +153,9 @@ export class Writer {
     records.checkRoom(isCorrection ? storedSizeOf({ ...last, value }) - storedSizeOf(last) : storedSizeOf(fields));
     const editTime = this.#advanceClock(now);
     const begunAt = edit.mayBeFolded ? now.wall : undefined, endsConflict = current.isUnresolved;
-    const position = records.add(now, { ...fields, ...this.#sourcesOf(now, change), editTime, begunAt, endsConflict });
+    const backlog = last && isUndelivered(last) ? (last.backlog ?? 0) + 1 : 0;
+    const times = { editTime, begunAt, backlog };
+    const position = records.add(now, { ...fields, ...this.#sourcesOf(now, change), ...times, endsConflict });
     const expiryBefore = { ttl: current.ttl, expires: current.expires };
     this.#firstEdits.set(position, { startedAt: now.wall, expiryBefore });
     // If a node has refused the change from 10 to 999, an edit to 9 corrects that write, and an edit to 10 undoes it.
