@@ -41,7 +41,7 @@ const (
 
 // OverlapReport tells a person that somebody else has changed the same place. It is kept for 90 days.
 type OverlapReport struct {
-	// ID identifies the table, key and place, and whether a removal has won. A later such overlap has the same ID and a higher Order.
+	// ID identifies the report. One that takes its place has the same ID and a higher Order.
 	ID    string `json:"id"`
 	Order int64  `json:"order"`
 	Table string `json:"table"`

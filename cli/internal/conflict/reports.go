@@ -3,6 +3,7 @@ package conflict
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 
 	"github.com/urfave/cli/v2"
 
@@ -60,8 +61,12 @@ func changeCell(s *kv.OverlapSide) string {
 		return "(removed)"
 	case s.MovedTo != nil:
 		return "(moved to " + shell.Cell(string(s.MovedTo)) + ")"
-	case s.Value == nil:
+	case len(s.Value) == 0:
 		return "(left out)"
+	}
+	var text string
+	if isString := s.Value[0] == '"' && json.Unmarshal(s.Value, &text) == nil; isString {
+		return shell.DisplayText(text, func(string) bool { return false }) // Cell would quote its quotes
 	}
 	return shell.Cell(string(s.Value))
 }

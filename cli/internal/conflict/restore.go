@@ -37,18 +37,25 @@ func (sh *commands) conflictRestore(c *cli.Context) error {
 	}
 	table, key := args[0], args[1]
 	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
-		report, err := findLost(ctx, c, client, table, key)
+		reports, err := findLost(ctx, c, client, table, key)
 		if err != nil {
 			return err
 		}
-		changed, err := client.RestoreEdit(ctx, report)
-		if err != nil {
-			step := fmt.Sprintf("restore an edit of %s in %s", shell.Quoted(key), shell.Quoted(table))
-			hint := "see the report with 'kvnode conflict reports', and change the key with 'kvnode edit'"
-			return &shell.KeyError{Step: step, Table: table, Key: key, Err: err, Hint: hint}
+		changed := false
+		for _, report := range slices.Backward(reports) {
+			hasChanged, err := client.RestoreEdit(ctx, report)
+			if err != nil {
+				step := fmt.Sprintf("restore an edit of %s in %s", shell.Quoted(key), shell.Quoted(table))
+				if changed {
+					step = "one edit is restored; " + step
+				}
+				hint := "see the report with 'kvnode conflict reports', and change the key with 'kvnode edit'"
+				return &shell.KeyError{Step: step, Table: table, Key: key, Err: err, Hint: hint}
+			}
+			changed = changed || hasChanged
 		}
 		if changed {
-			sh.Notef("the edit is restored, and 'kvnode conflict reports --dismiss' removes its report")
+			sh.Notef("the edit is restored; its report stays until 'kvnode conflict reports --dismiss' removes all of yours")
 		} else {
 			sh.Notef("nothing was changed, because that edit has been brought back before")
 		}
@@ -56,24 +63,26 @@ func (sh *commands) conflictRestore(c *cli.Context) error {
 	})
 }
 
-func findLost(ctx context.Context, c *cli.Context, client *rest.Client, table, key string) (kv.OverlapReport, error) {
+// findLost returns the reports of one place. There are several if a person has edited it on two devices.
+func findLost(ctx context.Context, c *cli.Context, client *rest.Client, table, key string) ([]kv.OverlapReport, error) {
 	reports, err := client.OverlapReports(ctx, kv.Person{User: c.String("user"), Device: c.String("device")})
 	if err != nil {
-		return kv.OverlapReport{}, err
+		return nil, err
 	}
 	reports = slices.DeleteFunc(reports, func(r kv.OverlapReport) bool {
 		isElsewhere := c.IsSet("place") && c.String("place") != r.Pointer && !mergecheck.Equal(r.Place, []byte(c.String("place")))
 		return r.Table != table || r.Key != key || r.Outcome != kv.OverlapLost || isElsewhere
 	})
-	switch len(reports) {
-	case 0:
-		return kv.OverlapReport{}, &shell.KeyError{
+	isOfOtherPlace := func(r kv.OverlapReport) bool { return !mergecheck.Equal(r.Place, reports[0].Place) }
+	switch {
+	case len(reports) == 0:
+		return nil, &shell.KeyError{
 			Step: "find the report", Table: table, Key: key, Hint: "list the reports with 'kvnode conflict reports'",
 			Err: reword.As("not found: there is no such report of a lost change", kv.ErrNotFound),
 		}
-	case 1:
-		return reports[0], nil
+	case !slices.ContainsFunc(reports, isOfOtherPlace):
+		return reports, nil
 	}
-	return kv.OverlapReport{}, shell.Usagef("%d changes of the key are lost: choose one, such as --place %s",
+	return nil, shell.Usagef("%d changes of the key are lost: choose one, such as --place %s",
 		len(reports), shell.Printable(shell.QuoteArg(string(reports[0].Place))))
 }

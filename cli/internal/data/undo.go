@@ -29,7 +29,7 @@ func (sh *commands) undoCommand() *cli.Command {
 			"their change stays. The command lists the keys that cannot be undone, and then fails. It is safe to repeat.",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "group", Usage: "take back the whole row that 'kvnode history' lists with this ID"},
-			&cli.StringFlag{Name: "author", Usage: "instead of KEY and ID: take back all that this `USER` has done"},
+			&cli.StringFlag{Name: "author", Usage: "instead of KEY and ID: take back all that this `USER` has done, which needs --since"},
 			&cli.StringFlag{Name: "since", Usage: "with --author: from this `TIME` on, such as 2030-01-31T12:00:00Z or '2h ago'"},
 			&cli.StringFlag{Name: "prefix", Usage: "with --author: only in the keys that start with this `TEXT`"},
 			&cli.BoolFlag{Name: "dry-run", Usage: "with --group or --author: list what would change, and write nothing"},

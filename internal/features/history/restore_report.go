@@ -62,6 +62,10 @@ func (x *editRestore) replaceWinner(document Value, at jsonplace.Place, handler 
 	if isAmong(value, x.Loser.Value) {
 		return document, nil
 	}
+	if at.EndsWithIndex() && isRepeatedAmong(value, at.Siblings(document.Bytes)) {
+		// Ben's 0 has won in [0,0,0,7], and he has since put a 1 in front. Another 0 has that index now.
+		return Value{}, x.refuse("its element has no ID, and others have the same value")
+	}
 	edited, _ := at.Set(document.Bytes, x.Loser.Value) // the document has the place
 	restored := present(textruns.WithoutOrphans(edited))
 	var overlaps []string
@@ -78,6 +82,10 @@ func (x *editRestore) replaceWinner(document Value, at jsonplace.Place, handler 
 		return Value{}, x.refuse(changedSinceReason)
 	}
 	return restored, nil
+}
+
+func isRepeatedAmong(value []byte, all [][]byte) bool {
+	return len(slices.DeleteFunc(all, func(other []byte) bool { return !isAmong(other, value) })) > 1
 }
 
 // addToReturned is for a removed place that is back.

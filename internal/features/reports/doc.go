@@ -6,10 +6,13 @@
 //
 // # Rows
 //
-// A row is identified by its person, table, key and place, and by whether a removal has won. Its order is twice the time of
-// the person's own edit, plus one if that has lost. Of two versions of a row, the higher order and the higher seen win
-// (row.go). A row is shown while order > seen, and dismissing it raises seen. So finding an overlap again shows nothing, but
-// a later overlap there does, and so does the loss of a change that had won before.
+// A row is identified by its person, table, key and place. Its order is twice the time of the person's own edit, plus one
+// if that has lost. Of two versions of a row, the higher order and the higher seen win (row.go). A row is shown while
+// order > seen, and dismissing it raises seen. So finding an overlap again shows nothing, but a later overlap there does,
+// and so does the loss of a change that had won before.
+//
+// One row would hide a further loss of an edit that is no later. So a place has other rows for a removal that has won,
+// for each person with whose change the edit was merged, and for each independent edit that a removal has discarded.
 //
 // # Replication
 //

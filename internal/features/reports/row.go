@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 	"unicode/utf8"
 
@@ -40,6 +41,8 @@ type Row struct {
 	SeenDigest uint64 `cbor:"6,keyasint,omitempty"`
 	// Report is nil once it is dismissed.
 	Report *Report `cbor:"7,keyasint,omitempty"`
+	// SeenSince is the earliest Since among the reports that were dismissed, or 0.
+	SeenSince int64 `cbor:"8,keyasint,omitempty"`
 }
 
 // Report has what a kv.OverlapReport has.
@@ -106,7 +109,6 @@ func hashOfPerson(p kv.Person) string {
 
 // RowsOf returns the rows for a contest. writers has those of each side, the newest first, and may have none for one.
 func RowsOf(from Source, found time.Time, c *overlap.Contest, writers [][]Writer) (rows []Row) {
-	id := idOf(from, c)
 	add := func(own Writer, outcome kv.OverlapOutcome, loser, winner Side) {
 		if own.Person == (kv.Person{}) {
 			return
@@ -116,12 +118,12 @@ func RowsOf(from Source, found time.Time, c *overlap.Contest, writers [][]Writer
 		if c.IsMerged {
 			r.Outcome = kv.OverlapMerged
 		}
-		other, order := loser, 2*r.Since
+		other, order := &loser, 2*r.Since
 		if outcome == kv.OverlapLost {
-			other, order = winner, order+1
+			other, order = &winner, order+1
 		}
 		r.Digest = r.digest(other.Time)
-		rows = append(rows, Row{Person: hashOfPerson(own.Person), ID: id, Found: found.UnixMilli(), Order: order, Report: r})
+		rows = append(rows, Row{Person: hashOfPerson(own.Person), ID: idOf(from, c, other), Found: found.UnixMilli(), Order: order, Report: r})
 	}
 	newestOf := func(side int) Writer {
 		return append(slices.Clip(writers[side]), Writer{})[0]
@@ -143,14 +145,22 @@ func RowsOf(from Source, found time.Time, c *overlap.Contest, writers [][]Writer
 	return rows
 }
 
-// idOf gives a removal that has won a row of its own. Anna votes for a card and moves it, loses the move, and dismisses
-// that. When Carl then removes the card with her vote unseen, a row for both would already count as seen.
-func idOf(from Source, c *overlap.Contest) string {
-	if c.Sides[c.Winner].Value == nil {
-		return hashOf(from.Table, string(from.Key), c.Name, "removed")
+// idOf returns the ID of a row for a contest with the other side. A row is shown only once for each edit of its person, so
+// where one edit can lose in parts, each loss needs a row of its own.
+func idOf(from Source, c *overlap.Contest, other *Side) string {
+	ofPlace := hashOf(from.Table, string(from.Key), c.Name)
+	switch {
+	case c.Sides[c.Winner].Value == nil:
+		// Anna votes for a card and moves it, loses the move, and dismisses that. Carl then removes the card with her vote.
+		return idOfRemoval(ofPlace)
+	case c.IsMerged:
+		// Anna changes two words of a text. One loses against Ben's, and later the other against Carl's.
+		return hashOf(ofPlace, other.User, other.Device)
 	}
-	return hashOf(from.Table, string(from.Key), c.Name)
+	return ofPlace
 }
+
+func idOfRemoval(ofPlace string) string { return hashOf(ofPlace, "removed") }
 
 // digest leaves out the time of the person's own edit.
 func (r *Report) digest(timeOfOther int64) uint64 {
@@ -218,12 +228,40 @@ func join(kept, other Row) Row {
 		seen = other
 	}
 	out.Seen, out.SeenDigest = seen.Seen, seen.SeenDigest
+	out.SeenSince = min(cmp.Or(kept.SeenSince, other.SeenSince), cmp.Or(other.SeenSince, kept.SeenSince))
 	// A save that was sent to both sides of a network split has two times. It may be dismissed under the earlier one.
 	if out.Report == nil || out.Order <= out.Seen || out.Report.Digest == out.SeenDigest {
 		out.Report = nil
 		out.Seen = max(out.Seen, out.Order)
 	}
 	return out
+}
+
+// separateLoss returns a row of its own for the earlier of two losses against a removal, if a join would drop that untold.
+// Anna changes a card's title on her phone, and its note on her laptop, and Ben removes the card. Neither report has the
+// other's change, and the phone may deliver its edit after she has dismissed the laptop's report.
+func separateLoss(a, b Row) (_ Row, isSeparate bool) {
+	earlier, later := a, b
+	if b.Order < a.Order {
+		earlier, later = b, a
+	}
+	r := earlier.Report
+	if r == nil || r.Outcome != kv.OverlapLost || !r.Winner.IsRemoved || earlier.Order == later.Order {
+		return Row{}, false
+	}
+	if next := later.Report; next == nil && later.SeenSince == 0 || next != nil && !next.isIndependentOf(r) {
+		return Row{}, false
+	}
+	isDismissed := earlier.Order <= later.Seen && later.SeenSince <= r.Loser.Time || r.Digest == later.SeenDigest
+	id := hashOf(earlier.ID, strconv.FormatUint(r.Digest, 10))
+	return Row{Person: earlier.Person, ID: id, Found: earlier.Found, Order: earlier.Order, Report: r}, !isDismissed
+}
+
+// isIndependentOf reports whether two edits have lost against one removal, and this one lacks the earlier one.
+func (r *Report) isIndependentOf(earlier *Report) bool {
+	isSameRemoval := r.Outcome == kv.OverlapLost && r.Winner.Time == earlier.Winner.Time
+	isRepetition := r.Digest == earlier.Digest
+	return isSameRemoval && !isRepetition && !r.IsCut && r.continuing(earlier).Since > earlier.Loser.Time
 }
 
 // outranks prefers, of equal orders, the report that covers more edits, and that of a table's later epoch. Ben's one

@@ -115,6 +115,9 @@ func (s *Store) addLocked(r Row) {
 	if !exists {
 		kept.Row = r
 	}
+	if separate, isSeparate := separateLoss(kept.Row, r); isSeparate {
+		defer s.addLocked(separate)
+	}
 	r = join(kept.Row, r)
 	r.Report = r.Report.withoutErased(s.isErasedLocked)
 	if exists && r == kept.Row {
@@ -228,7 +231,8 @@ func (s *Store) Of(p kv.Person) (rows []Row) {
 	}
 	var shown []numberedRow
 	for _, r := range s.people[name].rows {
-		if r.Report != nil {
+		// A move that has won or lost no longer matters once a removal has won against that edit, or a later one.
+		if removal := s.people[name].rows[idOfRemoval(r.ID)]; r.Report != nil && r.Order > removal.Order {
 			shown = append(shown, r)
 		}
 	}
@@ -245,7 +249,7 @@ func (s *Store) Dismiss(p kv.Person, id string, order int64, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if kept, _ := s.findLocked(seen.Person, id); kept.Order == order && kept.Report != nil {
-		seen.SeenDigest = kept.Report.Digest
+		seen.SeenDigest, seen.SeenSince = kept.Report.Digest, kept.Report.Since
 	}
 	s.addLocked(seen)
 	s.shrinkLocked()

@@ -70,6 +70,33 @@ func TestAnOverlapIsShownOnceHoweverOftenItIsFound(t *testing.T) {
 	require.Equal(t, []string{`k lost: ben "Fri" < carl "Sat"`}, shownTo(s, "ben"), "the loss of a change that had won is news")
 }
 
+// lostToRemoval returns Anna's row for an edit of a card that Ben has removed.
+func lostToRemoval(base, value string, second int64) reports.Row {
+	c := overlap.Contest{Name: "card", Base: []byte(base), Winner: 1, Sides: []overlap.Side{{Value: []byte(value), HasChanged: true}, {HasChanged: true}}}
+	writers := [][]reports.Writer{{{User: "anna", Time: time.Unix(second, 0)}}, {{User: "ben", Time: time.Unix(5, 0)}}}
+	return reports.RowsOf(reports.Source{Table: "t", Key: []byte("k")}, time.Unix(30, 0), &c, writers)[0]
+}
+
+func TestAnEarlierEditOfAnotherDeviceIsShownOnceAfterADismissal(t *testing.T) {
+	t.Parallel()
+	phone, laptop, laptopAgain := lostToRemoval("0", "1", 10), lostToRemoval("0", "2", 20), lostToRemoval("2", "3", 25)
+	s := reports.Open(reports.Config{})
+	for _, step := range []struct {
+		found []reports.Row
+		shown []string
+	}{
+		{[]reports.Row{laptop}, []string{"k lost: anna 2 < ben null"}},
+		{[]reports.Row{phone, laptop}, []string{"k lost: anna 1 < ben null"}},
+		{[]reports.Row{phone, laptop, laptopAgain}, []string{"k lost: anna 3 < ben null"}},
+		{[]reports.Row{phone, laptop, laptopAgain}, nil},
+	} {
+		s.Add(step.found...)
+		s.Add(step.found...)
+		require.Equal(t, step.shown, shownTo(s, "anna"))
+		dismissAll(s, "anna")
+	}
+}
+
 func TestTheWinnerIsShownTheLatestEditThatHasLost(t *testing.T) {
 	t.Parallel()
 	ben := edit{"ben", "Fri", 20}

@@ -242,6 +242,10 @@ func (m *merge) contestOf(place string, parts []part) Contest {
 	result, base := m.describer.dataOf(parts[resultIndex]), m.describer.dataOf(parts[baseIndex])
 	c := Contest{Pointer: place, Base: base, Place: m.placeOf(place, parts)}
 	c.Name, c.HasRepeatedID = m.nameOf(c.Place)
+	if slices.ContainsFunc(c.Place, func(s Step) bool { return s.IsIndex }) {
+		// After a removal before it, another element has this index, and its overlap must not count as reported.
+		c.Name = fmt.Sprint(c.Name, parts[baseIndex].at, " ", xxh3.Hash(base))
+	}
 	if isRemoved := result == nil && base != nil; isRemoved && !c.HasRepeatedID && bytes.ContainsRune(base, '[') {
 		document := m.root.parts[baseIndex].value
 		m.describer.scanned += len(document)

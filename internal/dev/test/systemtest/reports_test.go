@@ -2,6 +2,7 @@ package systemtest_test
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -9,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -321,23 +323,109 @@ func TestARemovalIsReportedAlthoughAPartOfTheChangeHasLostBefore(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			m, ctx, anna := newColleagues(t), t.Context(), kv.Person{User: "anna"}
-			n := m.open(configWithDir(t, "a", t.TempDir()))
-			must(n.CreateTable(ctx, "boards", kv.TableOptions{Documents: true, HandlerConfig: new(`{"/*/*/votes":"sum","/log":"text"}`)}))
-			must(n.Put(ctx, "boards", []kv.KV{{Key: "k", Value: []byte(`{"log":"one\ntwo\nthree\n",` + twoLanes[1:])}}))
+			m := newColleagues(t)
+			n := m.createWith(`{"/*/*/votes":"sum","/log":"text"}`, `{"log":"one\ntwo\nthree\n",`+twoLanes[1:])
 			annasForm, bensForm, carlsForm := m.form(n, "anna", "k"), m.form(n, "ben", "k"), m.form(n, "carl", "k")
 			for _, save := range c.ofAnna {
 				annasForm(save...)
 			}
 			bensForm(c.ofBen...)
 			require.Contains(t, strings.Join(m.told(n, "anna", "k"), ""), c.lostBefore)
-			require.NoError(t, n.DismissOverlapReports(ctx, anna, must(n.OverlapReports(ctx, anna))...))
+			m.dismissAll(n, "anna")
 
 			carlsForm(c.ofCarl...)
 			told := m.told(n, "anna", "k")
 			require.Len(t, told, 1)
 			require.Contains(t, told[0], "< carl removed")
 		})
+	}
+}
+
+// createWith creates the table boards with the key "k".
+func (m *colleagues) createWith(rules, value string) *kvnode.Node {
+	n := m.open(configWithDir(m.t, "a", m.t.TempDir()))
+	must(n.CreateTable(m.t.Context(), "boards", kv.TableOptions{Documents: true, HandlerConfig: &rules}))
+	must(n.Put(m.t.Context(), "boards", []kv.KV{{Key: "k", Value: []byte(value)}}))
+	return n
+}
+
+func (m *colleagues) dismissAll(n *kvnode.Node, user string) {
+	of := kv.Person{User: user}
+	require.NoError(m.t, n.DismissOverlapReports(m.t.Context(), of, must(n.OverlapReports(m.t.Context(), of))...))
+}
+
+func TestEachLossOfOneSaveIsReported(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		rules, first          string
+		ofAnna, ofBen, ofCarl []string
+	}{
+		"two lines of a text": {
+			`{"/log":"lines"}`, `{"log":"one\ntwo\nthree\n"}`, []string{"one", "eins", "three", "drei"}, []string{"one", "un"}, []string{"three", "trois"},
+		},
+		"two elements that get one index": {
+			`{}`, `{"at":[1,2,3,4,5,6,7]}`, []string{"4,5,6", "40,5,60"}, []string{"4", "44"}, []string{"1,2,", "", "6", "66"},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			m := newColleagues(t)
+			n := m.createWith(c.rules, c.first)
+			bensForm, carlsForm := m.form(n, "ben", "k"), m.form(n, "carl", "k")
+			m.form(n, "anna", "k")(c.ofAnna...)
+			bensForm(c.ofBen...)
+			require.Len(t, m.told(n, "anna", "k"), 1)
+			m.dismissAll(n, "anna")
+			carlsForm(c.ofCarl...)
+			require.Contains(t, strings.Join(m.told(n, "anna", "k"), ""), "< carl")
+		})
+	}
+}
+
+func TestARemovalTakesThePlaceOfTheReportOfAMove(t *testing.T) {
+	t.Parallel()
+	m, card := newColleagues(t), strings.TrimSuffix(cardA, ",")
+	n := m.createWith(boardRules, twoLanes)
+	annasForm, carlsForm := m.form(n, "anna", "k"), m.form(n, "carl", "k")
+	m.form(n, "ben", "k")(cardA, "", `done":[`, `done":[`+card)
+	annasForm(cardA, "", `doing":[`, `doing":[`+card)
+	require.Contains(t, m.told(n, "anna", "k")[0], "won")
+	carlsForm(cardA, "")
+	require.Equal(t, []string{`lost ["todo",{"id":"a"}]: anna moved to ["doing",{"id":"a"}] < carl removed`}, m.told(n, "anna", "k"))
+}
+
+func TestEachOfTwoFormsIsToldOfItsLossAgainstOneRemoval(t *testing.T) {
+	t.Parallel()
+	m := newColleagues(t)
+	n := m.createWith(boardRules, twoLanes)
+	phone, laptop := m.form(n, "anna", "k"), m.form(n, "anna", "k")
+	m.form(n, "ben", "k")(cardA, "")
+	phone("milk", "oat milk")
+	time.Sleep(2 * time.Millisecond) // reports order edits by their milliseconds
+	laptop(`"votes":3`, `"votes":4`)
+	told := strings.Join(m.told(n, "anna", "k"), "\n")
+	require.Contains(t, told, "oat milk")
+	require.Contains(t, told, `"votes":4`)
+	m.dismissAll(n, "anna")
+	m.form(n, "carl", "k")(`"votes":0`, `"votes":1`)
+	require.Empty(t, m.told(n, "anna", "k"))
+}
+
+func TestARestoreRefusesToGuessAmongEqualElements(t *testing.T) {
+	t.Parallel()
+	for ofBen, want := range map[string]string{"8": `{"at":[0,0,9,7]}`, "0": `{"at":[1,0,0,0,7]}`} {
+		m := newColleagues(t)
+		n := m.createWith(`{}`, `{"at":[0,0,5,7]}`)
+		bensForm, anna := m.form(n, "ben", "k"), m.at(n, "anna")
+		m.form(n, "anna", "k")("5", "9")
+		bensForm("5", ofBen)
+		require.Len(t, m.told(n, "anna", "k"), 1)
+		if ofBen == "0" {
+			m.form(n, "ben", "k")("[", "[1,")
+		}
+		_, err := anna.RestoreEdit(t.Context(), must(anna.OverlapReports(t.Context(), kv.Person{}))[0])
+		require.Equal(t, ofBen == "0", errors.Is(err, kv.ErrConflict), err)
+		require.JSONEq(t, want, string(must(n.Get(t.Context(), "boards", "k")).Value))
 	}
 }
 
