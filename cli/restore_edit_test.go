@@ -46,18 +46,18 @@ func TestASaveOfADeletedDocumentFailsAndIsRestored(t *testing.T) {
 	require.JSONEq(t, `{"n":59}`, value)
 
 	// Two forms lose against one removal, and one command restores both.
-	do(`put stock desk {"n":1,"top":{"due":"Mon"}}`, 0)
-	entry, _ = do("get stock desk --output json", 0)
+	do(`put stock chair {"n":1,"top":{"due":"Mon"}}`, 0)
+	entry, _ = do("get stock chair --output json", 0)
 	require.NoError(t, json.Unmarshal([]byte(entry), &form))
 	fromForm := " --context " + form.Context + " --base-file " + fileWith(t, form.Value)
 	for _, saved := range []string{`{"n":1}`, `{"n":1,"top":{"due":"Tue"}}`, `{"n":1,"top":{"due":"Mon","by":"Anna"}}`} {
-		do("put stock desk "+saved+fromForm, 0)
+		do("put stock chair "+saved+fromForm, 0)
 	}
-	do("conflict restore stock desk", 0)
-	value, _ = do("get stock desk", 0)
+	do("conflict restore stock chair", 0)
+	value, _ = do("get stock chair", 0)
 	require.JSONEq(t, `{"n":1,"top":{"due":"Tue","by":"Anna"}}`, value)
 
-	do(`put stock desk {"n":1,"top":{"due":"Wed"}}`+fromForm, 0)
+	do(`put stock chair {"n":1,"top":{"due":"Wed"}}`+fromForm, 0)
 	listed, _ := do("conflict reports", 0)
 	require.Contains(t, listed, ` "Wed"`)
 }

@@ -309,15 +309,21 @@ func TestARemovalIsReportedAlthoughAPartOfTheChangeHasLostBefore(t *testing.T) {
 		lostBefore    string
 	}{
 		"a vote and a move in one save": {
-			[][]string{moveTo("doing", voted)}, moveTo("done", card), []string{cardA, ""},
+			[][]string{moveTo("doing", voted)},
+			moveTo("done", card),
+			[]string{cardA, ""},
 			`< ben moved to ["done",{"id":"a"}]`,
 		},
 		"a vote and then a move": {
-			[][]string{{card, voted}, {voted + ",", "", `doing":[`, `doing":[` + voted}}, moveTo("done", card), []string{cardA, ""},
+			[][]string{{card, voted}, {voted + ",", "", `doing":[`, `doing":[` + voted}},
+			moveTo("done", card),
+			[]string{cardA, ""},
 			`< ben moved to ["done",{"id":"a"}]`,
 		},
 		"two lines of a text": {
-			[][]string{{"one", "eins", "three", "drei"}}, []string{"one", "un"}, []string{`"log":"one\ntwo\nthree\n",`, ""},
+			[][]string{{"one", "eins", "three", "drei"}},
+			[]string{"one", "un"},
+			[]string{`"log":"one\ntwo\nthree\n",`, ""},
 			`["log"]`,
 		},
 	} {
