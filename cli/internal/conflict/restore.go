@@ -41,18 +41,14 @@ func (sh *commands) conflictRestore(c *cli.Context) error {
 		if err != nil {
 			return err
 		}
-		changed := false
-		for _, report := range slices.Backward(reports) {
-			hasChanged, err := client.RestoreEdit(ctx, report)
-			if err != nil {
-				step := fmt.Sprintf("restore an edit of %s in %s", shell.Quoted(key), shell.Quoted(table))
-				if changed {
-					step = "one edit is restored; " + step
-				}
-				hint := "see the report with 'kvnode conflict reports', and change the key with 'kvnode edit'"
-				return &shell.KeyError{Step: step, Table: table, Key: key, Err: err, Hint: hint}
+		changed, err := restoreNewestFirst(ctx, client, reports)
+		if err != nil {
+			step := fmt.Sprintf("restore an edit of %s in %s", shell.Quoted(key), shell.Quoted(table))
+			if changed {
+				step = "one edit is restored; " + step
 			}
-			changed = changed || hasChanged
+			hint := "see the report with 'kvnode conflict reports', and change the key with 'kvnode edit'"
+			return &shell.KeyError{Step: step, Table: table, Key: key, Err: err, Hint: hint}
 		}
 		if changed {
 			sh.Notef("the edit is restored; its report stays until 'kvnode conflict reports --dismiss' removes all of yours")
@@ -61,6 +57,17 @@ func (sh *commands) conflictRestore(c *cli.Context) error {
 		}
 		return sh.Show(c, httpwire.ChangedJSON{Changed: changed}, func(*shell.TableWriter) {})
 	})
+}
+
+func restoreNewestFirst(ctx context.Context, client *rest.Client, reports []kv.OverlapReport) (changed bool, _ error) {
+	for _, report := range slices.Backward(reports) {
+		hasChanged, err := client.RestoreEdit(ctx, report)
+		if err != nil {
+			return changed, err
+		}
+		changed = changed || hasChanged
+	}
+	return changed, nil
 }
 
 // findLost returns the reports of one place. There are several if a person has edited it on two devices.

@@ -596,16 +596,7 @@ func (r *replay) apply(e *Edit) error {
 }
 
 func (r *replay) merge(e *Edit, stamps fieldstamp.List) error {
-	merged, overlaps, err := r.handlerWith(Stamps{stamps, e.Time, newerSide})(r.last, e.value(), e.base())
-	if mayLoseToUndo := err == nil && len(overlaps) > 0 && r.isPastLeadIn && r.k.table.RemovalsWin; mayLoseToUndo {
-		var hasAdded bool
-		if hasAdded, err = r.keepEditedAdditions(e); hasAdded {
-			for _, place := range overlaps {
-				r.overlaps.add(place)
-			}
-			merged, overlaps, err = r.handlerWith(Stamps{stamps, e.Time, newerSide})(r.last, e.value(), e.base())
-		}
-	}
+	merged, overlaps, err := r.mergeKeepingAdditions(e, r.handlerWith(Stamps{stamps, e.Time, newerSide}))
 	if err == nil && r.isOlderAt(overlaps, e) {
 		merged, overlaps, err = r.handlerWith(Stamps{stamps, e.Time, olderSide})(e.value(), r.last, e.base())
 	}

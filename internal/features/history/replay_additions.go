@@ -13,6 +13,23 @@ import (
 	"github.com/kvnode/kvnode/internal/model/textruns"
 )
 
+// mergeKeepingAdditions merges an edit into the result so far. It repeats that if the edit has lost against a dropped addition.
+func (r *replay) mergeKeepingAdditions(e *Edit, handler Handler) (_ Value, overlaps []string, _ error) {
+	merged, overlaps, err := handler(r.last, e.value(), e.base())
+	mayHaveLost := len(overlaps) > 0 && r.isPastLeadIn && r.k.table.RemovalsWin
+	if err != nil || !mayHaveLost {
+		return merged, overlaps, err
+	}
+	hasAdded, err := r.keepEditedAdditions(e)
+	if !hasAdded {
+		return merged, overlaps, err
+	}
+	for _, place := range overlaps {
+		r.overlaps.add(place)
+	}
+	return handler(r.last, e.value(), e.base())
+}
+
 // keepEditedAdditions gives the result so far those additions of dropped edits that an edit has changed or moved. It reports
 // whether there were any.
 func (r *replay) keepEditedAdditions(e *Edit) (bool, error) {

@@ -407,7 +407,8 @@ func TestEachOfTwoFormsIsToldOfItsLossAgainstOneRemoval(t *testing.T) {
 	phone, laptop := m.form(n, "anna", "k"), m.form(n, "anna", "k")
 	m.form(n, "ben", "k")(cardA, "")
 	phone("milk", "oat milk")
-	time.Sleep(2 * time.Millisecond) // reports order edits by their milliseconds
+	saved := time.Now()
+	await(t, func() bool { return time.Since(saved) > time.Millisecond }) // reports order edits by their milliseconds
 	laptop(`"votes":3`, `"votes":4`)
 	told := strings.Join(m.told(n, "anna", "k"), "\n")
 	require.Contains(t, told, "oat milk")
