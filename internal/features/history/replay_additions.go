@@ -37,9 +37,13 @@ func (r *replay) keepEditedAdditions(e *Edit) (bool, error) {
 		return false, nil
 	}
 	base, document := textruns.Strip(e.Base), r.last.Bytes
-	for _, place := range jsonplace.Removed(base, textruns.Strip(document)) {
+	places := jsonplace.RemovedDespiteEdit(base, textruns.Strip(document), textruns.Strip(e.Value))
+	if len(places) > maxRemovedPlaces {
+		return false, r.newest.Refuse("others have edited too many of the values that it has added: " + adviceToSave)
+	}
+	for _, place := range places {
 		at := e.at(place)
-		if isEdited := at.keeps() && (at.changes() || !slices.Equal(at.inBase, at.inValue)); !isEdited {
+		if !at.keeps() { // it has removed what the place is in
 			continue
 		}
 		isDropped, err := r.isDroppedAddition(place, e)
@@ -81,11 +85,16 @@ func (r *replay) isDroppedAddition(place jsonplace.Place, e *Edit) (bool, error)
 // document lacks, the whole array stays.
 func withEditedArrays(document []byte, e *Edit) []byte {
 	for _, c := range jsonplace.Changes(e.Base, document) {
-		inBase, inDocument, inEdit := elementsOf(c.Before), elementsOf(c.After), elementsOf(e.at(c.Place).after)
-		mayBeEdited := func(element []byte) bool {
-			return jsonplace.IsUnnamedContainer(element) && !isAmong(element, inDocument...) && !isAmong(element, inEdit...)
+		inBase, inDocument := elementsOf(c.Before), elementsOf(c.After)
+		if c.After == nil || len(inDocument) >= len(inBase) {
+			continue
 		}
-		if c.After != nil && len(inDocument) < len(inBase) && slices.ContainsFunc(inBase, mayBeEdited) {
+		isUnedited := map[string]bool{}
+		for _, element := range slices.Concat(inDocument, elementsOf(e.at(c.Place).after)) {
+			isUnedited[string(element)] = true
+		}
+		mayBeEdited := func(element []byte) bool { return !isUnedited[string(element)] && jsonplace.IsUnnamedContainer(element) }
+		if slices.ContainsFunc(inBase, mayBeEdited) {
 			document, _ = c.Place.Set(document, c.Before) // the document has the place
 		}
 	}

@@ -32,6 +32,28 @@ func Removed(before, after []byte) []Place {
 	return Change{Before: before, After: after}.appendRemoved(nil, ElementsOf(before), ElementsOf(after))
 }
 
+// RemovedDespiteEdit returns those places of Removed(base, other) that an edit of the base has changed or moved, and not removed.
+func RemovedDespiteEdit(base, other, edited []byte) []Place {
+	isEdited := map[string]bool{}
+	Change{Before: base, After: edited}.markParts(isEdited)
+	for _, place := range Removed(base, edited) {
+		delete(isEdited, place.Key())
+	}
+	return slices.DeleteFunc(Removed(base, other), func(p Place) bool { return !isEdited[p.Key()] })
+}
+
+// markParts marks the places at and within which values differ, in both forms that Removed may give them.
+func (c Change) markParts(isMarked map[string]bool) {
+	parts, _ := c.parts()
+	for _, part := range parts {
+		if part.Before != nil && (part.After == nil || !mergecheck.Equal(part.Before, part.After)) {
+			isMarked[part.Place.Key()] = true
+			isMarked[part.Place.WithRepeatedID().Key()] = true
+			part.markParts(isMarked)
+		}
+	}
+}
+
 func (c Change) appendRemoved(found []Place, before, after Elements) []Place {
 	parts, hasParts := c.parts()
 	for _, part := range parts {

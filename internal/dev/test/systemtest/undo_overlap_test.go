@@ -1,7 +1,9 @@
 package systemtest_test
 
 import (
+	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -261,5 +263,28 @@ func TestUndoOfAUserKeepsALateEditOfHisCardUnlessAnotherHasRemovedThat(t *testin
 		must(d.anna.Save(t.Context(), "photos", form, []byte(edited)))
 		d.undoUser(d.anna, "ben", key)
 		d.requireValue(key, c.want)
+	}
+}
+
+func TestUndoOfAUserIsRefusedIfOneEditHasChangedTooManyOfHisCards(t *testing.T) {
+	t.Parallel()
+	const numCards = 2000
+	board := func(numEdited int) string {
+		cards := make([]string, numCards)
+		for i := range cards {
+			cards[i] = fmt.Sprintf(`{"id":%d,"done":%t}`, i, i < numEdited)
+		}
+		return `{"todo":[` + strings.Join(cards, ",") + `]}`
+	}
+	d := openSharedDocs(t, "")
+	for _, numEdited := range []int{64, 65} {
+		name := strconv.Itoa(numEdited)
+		key := d.create(name, `{"todo":[]}`)
+		require.NoError(t, d.put(d.ben, key, board(0)))
+		d.create(name, board(numEdited))
+		undone := d.undoUser(d.anna, "ben", key)[0]
+		require.Equal(t, numEdited > 64, strings.Contains(undone.Error, "too many"), undone.Error)
+		require.Equal(t, numEdited, strings.Count(string(d.get(key).Value), "true"))
+		require.Equal(t, numEdited > 64, strings.Contains(string(d.get(key).Value), "false"))
 	}
 }
