@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -68,12 +69,23 @@ func (app *sharingApp) as(subject string, at httpServer) *rest.Client {
 // share creates a space of anna's. members has pairs of a subject and a role.
 func (app *sharingApp) share(at httpServer, members ...string) rest.Space {
 	ctx, anna := testContext(app.t), app.as("anna", at).Spaces()
-	space := must(anna.Create(ctx, rest.SpaceOptions{Name: "secret plan"}))
+	space := onceQuorate(ctx, func() (rest.Space, error) { return anna.Create(ctx, rest.SpaceOptions{Name: "secret plan"}) })
 	for pair := range slices.Chunk(members, 2) {
-		code := must(anna.Invite(ctx, space.ID, rest.InvitationOptions{Role: rest.SpaceRole(pair[1])})).Code
-		must(app.as(pair[0], at).Spaces().Join(ctx, code, ""))
+		code := onceQuorate(ctx, func() (rest.Invitation, error) {
+			return anna.Invite(ctx, space.ID, rest.InvitationOptions{Role: rest.SpaceRole(pair[1])})
+		}).Code
+		onceQuorate(ctx, func() (rest.Space, error) { return app.as(pair[0], at).Spaces().Join(ctx, code, "") })
 	}
 	return space
+}
+
+// onceQuorate is must for a write that a busy machine's election may refuse.
+func onceQuorate[T any](ctx context.Context, write func() (T, error)) T {
+	result, err := write()
+	for began := time.Now(); errors.Is(err, kv.ErrNoQuorum) && ctx.Err() == nil; result, err = write() {
+		pauseSince(began)
+	}
+	return must(result, err)
 }
 
 // feedOf opens the feed of a device for the table comments.
