@@ -61,7 +61,8 @@ func changesMembersAgain(base, first, second map[string]any) bool {
 		}
 	}
 	for name, value := range first {
-		if !isYjsUpdate(name, value) && !changesAllAgain(memberOf(base, name), value, memberOf(second, name)) {
+		isAddedUpdate := memberOf(base, name) == noMember{} && isYjsUpdate(name, value)
+		if !isAddedUpdate && !changesAllAgain(memberOf(base, name), value, memberOf(second, name)) {
 			return false
 		}
 	}

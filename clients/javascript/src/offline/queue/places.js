@@ -62,9 +62,10 @@ function changesAllAgain(base, first, second) {
   const isNewAndEmpty = !before && Object.keys(first).length + Object.keys(second).length === 0;
   if (isNewAndEmpty || Array.isArray(first) && mayHaveMoved(first, second)) return isSame(base, first);
   return Object.entries({ ...before, ...first }).every(([name, value]) => {
-    const isYjsUpdate = typeof value === "string" && YJS_UPDATE_NAME.test(name);
     const [old, changed, next] = [before ?? {}, first, second].map((container) => memberOf(container, name));
     if (Array.isArray(first) && mayBeAnotherRecord(old, changed, next)) return false;
+    const isAddedOrRemoved = old === undefined || changed === undefined;
+    const isYjsUpdate = isAddedOrRemoved && typeof value === "string" && YJS_UPDATE_NAME.test(name);
     return isYjsUpdate || changesAllAgain(old, changed, next);
   });
 }
