@@ -12,7 +12,8 @@
 // and so does the loss of a change that had won before.
 //
 // One row would hide a further loss of an edit that is no later. So a place has other rows for a removal that has won,
-// for each person with whose change the edit was merged, and for each independent edit that a removal has discarded.
+// for each person with whose change the edit was merged, and for each independent edit that a removal has discarded
+// (removals.go).
 //
 // # Replication
 //

@@ -9,7 +9,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strconv"
 	"time"
 	"unicode/utf8"
 
@@ -41,8 +40,6 @@ type Row struct {
 	SeenDigest uint64 `cbor:"6,keyasint,omitempty"`
 	// Report is nil once it is dismissed.
 	Report *Report `cbor:"7,keyasint,omitempty"`
-	// SeenSince is the earliest Since among the reports that were dismissed, or 0.
-	SeenSince int64 `cbor:"8,keyasint,omitempty"`
 }
 
 // Report has what a kv.OverlapReport has.
@@ -61,6 +58,8 @@ type Report struct {
 	// Digest is the same for each attempt at the person's edit, although those have different times.
 	Digest        uint64 `cbor:"11,keyasint"`
 	HasRepeatedID bool   `cbor:"12,keyasint,omitempty"`
+	// IsSeparate says that the report has a row beside that of its place; see removals.go.
+	IsSeparate bool `cbor:"13,keyasint,omitempty"`
 }
 
 // Source is the merge that a report is about.
@@ -228,40 +227,12 @@ func join(kept, other Row) Row {
 		seen = other
 	}
 	out.Seen, out.SeenDigest = seen.Seen, seen.SeenDigest
-	out.SeenSince = min(cmp.Or(kept.SeenSince, other.SeenSince), cmp.Or(other.SeenSince, kept.SeenSince))
 	// A save that was sent to both sides of a network split has two times. It may be dismissed under the earlier one.
 	if out.Report == nil || out.Order <= out.Seen || out.Report.Digest == out.SeenDigest {
 		out.Report = nil
 		out.Seen = max(out.Seen, out.Order)
 	}
 	return out
-}
-
-// separateLoss returns a row of its own for the earlier of two losses against a removal, if a join would drop that untold.
-// Anna changes a card's title on her phone, and its note on her laptop, and Ben removes the card. Neither report has the
-// other's change, and the phone may deliver its edit after she has dismissed the laptop's report.
-func separateLoss(a, b Row) (_ Row, isSeparate bool) {
-	earlier, later := a, b
-	if b.Order < a.Order {
-		earlier, later = b, a
-	}
-	r := earlier.Report
-	if r == nil || r.Outcome != kv.OverlapLost || !r.Winner.IsRemoved || earlier.Order == later.Order {
-		return Row{}, false
-	}
-	if next := later.Report; next == nil && later.SeenSince == 0 || next != nil && !next.isIndependentOf(r) {
-		return Row{}, false
-	}
-	isDismissed := earlier.Order <= later.Seen && later.SeenSince <= r.Loser.Time || r.Digest == later.SeenDigest
-	id := hashOf(earlier.ID, strconv.FormatUint(r.Digest, 10))
-	return Row{Person: earlier.Person, ID: id, Found: earlier.Found, Order: earlier.Order, Report: r}, !isDismissed
-}
-
-// isIndependentOf reports whether two edits have lost against one removal, and this one lacks the earlier one.
-func (r *Report) isIndependentOf(earlier *Report) bool {
-	isSameRemoval := r.Outcome == kv.OverlapLost && r.Winner.Time == earlier.Winner.Time
-	isRepetition := r.Digest == earlier.Digest
-	return isSameRemoval && !isRepetition && !r.IsCut && r.continuing(earlier).Since > earlier.Loser.Time
 }
 
 // outranks prefers, of equal orders, the report that covers more edits, and that of a table's later epoch. Ben's one

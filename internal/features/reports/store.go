@@ -111,12 +111,12 @@ func (s *Store) addLocked(r Row) {
 	if r.ID != erasureID && r.Found <= s.erasedAtLocked(r.Person) {
 		return
 	}
+	if r.Report.isLossToRemoval() && !r.Report.IsSeparate {
+		r = s.separateLossesLocked(r)
+	}
 	kept, exists := s.findLocked(r.Person, r.ID)
 	if !exists {
 		kept.Row = r
-	}
-	if separate, isSeparate := separateLoss(kept.Row, r); isSeparate {
-		defer s.addLocked(separate)
 	}
 	r = join(kept.Row, r)
 	r.Report = r.Report.withoutErased(s.isErasedLocked)
@@ -249,7 +249,7 @@ func (s *Store) Dismiss(p kv.Person, id string, order int64, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if kept, _ := s.findLocked(seen.Person, id); kept.Order == order && kept.Report != nil {
-		seen.SeenDigest, seen.SeenSince = kept.Report.Digest, kept.Report.Since
+		seen.SeenDigest = kept.Report.Digest
 	}
 	s.addLocked(seen)
 	s.shrinkLocked()

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -89,11 +90,32 @@ func TestAnEarlierEditOfAnotherDeviceIsShownOnceAfterADismissal(t *testing.T) {
 		{[]reports.Row{phone, laptop}, []string{"k lost: anna 1 < ben null"}},
 		{[]reports.Row{phone, laptop, laptopAgain}, []string{"k lost: anna 3 < ben null"}},
 		{[]reports.Row{phone, laptop, laptopAgain}, nil},
+		{[]reports.Row{phone, lostToRemoval("0", "4", 22), laptopAgain}, []string{"k lost: anna 4 < ben null"}},
 	} {
 		s.Add(step.found...)
 		s.Add(step.found...)
 		require.Equal(t, step.shown, shownTo(s, "anna"))
 		dismissAll(s, "anna")
+	}
+}
+
+func TestEachDeviceHasOneReportOfItsEditsInWhateverOrderTheyArrive(t *testing.T) {
+	t.Parallel()
+	var phone []reports.Row
+	for i := range 40 {
+		phone = append(phone, lostToRemoval(strconv.Itoa(i), strconv.Itoa(i+1), int64(10+2*i)))
+	}
+	for _, second := range []int64{9, 41, 99} {
+		for at := range len(phone) + 1 {
+			found := slices.Insert(slices.Clone(phone), at, lostToRemoval("0", "-1", second))
+			s := reports.Open(reports.Config{})
+			s.Add(found...)
+			s.Add(found...)
+			require.ElementsMatch(t, []string{"k lost: anna 40 < ben null", "k lost: anna -1 < ben null"}, shownTo(s, "anna"), "%d, %d", second, at)
+			for _, row := range s.Of(kv.Person{User: "anna"}) {
+				require.Equal(t, "0", string(row.Report.Base))
+			}
+		}
 	}
 }
 
