@@ -3,6 +3,7 @@ package history
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"slices"
 	"strconv"
 	"strings"
@@ -134,4 +135,12 @@ func isSameString(a, b []byte) bool {
 
 func escape(name string) string {
 	return strings.ToValidUTF8(strings.ReplaceAll(strings.ReplaceAll(name, "~", "~0"), "/", "~1"), "\ufffd")
+}
+
+// valueAt returns the value at a JSON Pointer, or nil.
+func valueAt(value []byte, place string) []byte {
+	for name := range jsontext.Pointer(place).Tokens() {
+		value = childrenOf(value)[name]
+	}
+	return value
 }

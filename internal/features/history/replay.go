@@ -69,8 +69,8 @@ type replay struct {
 	// stamper is nil if the table has no field stamps.
 	stamper Stamper
 	changes map[*Head]*editChanges
-	// keyExists says that readers get a value for the key.
-	keyExists bool
+	// shown is what readers get for the key.
+	shown Value
 	// isPastLeadIn says that the result so far may lack dropped edits.
 	isPastLeadIn bool
 	// value is the result so far, and last the latest one that existed.
@@ -300,7 +300,7 @@ func (r *replay) run(shown Shown, handler Handler) (_ *Result, isUnchanged bool,
 // use gives the replay what it needs of the engine.
 func (r *replay) use(shown Shown, handler Handler) {
 	r.handler, r.shape = handler, shown.Shape
-	r.keyExists = shown.Exists
+	r.shown = shown.Value
 }
 
 // checkComplete refuses a replay for which the entries are not enough.

@@ -1,14 +1,14 @@
 package history
 
 // Ben adds a card, and Anna writes in it. Without his edit, the handler takes hers for an edit of a removed card, and where
-// removals win it discards that. So what she has edited stays as she has saved it, as a whole key does.
+// removals win it discards that. So what she has edited stays as she has saved it, as a whole key does. If that cannot be
+// told apart from the rest, as with elements that have no IDs, the key is not undone.
 
 import (
 	"bytes"
 	"encoding/json"
 	"slices"
 
-	"github.com/kvnode/kvnode/internal/base/format/strictjson"
 	"github.com/kvnode/kvnode/internal/model/jsonplace"
 	"github.com/kvnode/kvnode/internal/model/textruns"
 )
@@ -21,13 +21,36 @@ func (r *replay) mergeKeepingAdditions(e *Edit, handler Handler) (_ Value, overl
 		return merged, overlaps, err
 	}
 	hasAdded, err := r.keepEditedAdditions(e)
-	if !hasAdded {
+	if hasAdded {
+		for _, place := range overlaps {
+			r.overlaps.add(place)
+		}
+		merged, overlaps, err = handler(r.last, e.value(), e.base())
+	}
+	if err != nil || len(overlaps) == 0 {
 		return merged, overlaps, err
 	}
-	for _, place := range overlaps {
-		r.overlaps.add(place)
+	// A late edit may have lost against a real removal, and then readers do not get it either.
+	if lost := r.removedFrom(merged, e); len(lost) > 0 && (e.IsCurrent || r.shown.Exists && len(r.removedFrom(r.shown, e)) == 0) {
+		return Value{}, nil, reversal{edit: r.newest}.refuseAt(lost)
 	}
-	return handler(r.last, e.value(), e.base())
+	return merged, overlaps, nil
+}
+
+// removedFrom returns the places at which a document lacks something that an edit has changed. Taking that edit back
+// overlaps there, and json-merge names the absent member, or the element's array.
+func (r *replay) removedFrom(document Value, e *Edit) []string {
+	if !document.Exists || !e.HasBase() || !e.HasValue() {
+		return nil
+	}
+	undone, overlaps, err := r.handler(document, e.base(), e.value())
+	if err != nil {
+		return nil // a handler that leaves overlaps to a person has not discarded any
+	}
+	return slices.DeleteFunc(overlaps, func(place string) bool {
+		value := valueAt(undone.Bytes, place)
+		return value != nil && value[0] != '['
+	})
 }
 
 // keepEditedAdditions gives the result so far those additions of dropped edits that an edit has changed or moved. It reports
@@ -43,7 +66,9 @@ func (r *replay) keepEditedAdditions(e *Edit) (bool, error) {
 	}
 	for _, place := range places {
 		at := e.at(place)
-		if !at.keeps() { // it has removed what the place is in
+		// Anna's old form has Ben's lane with a card that Carl has removed since. That must not return with the lane.
+		mayBeStale := !e.IsCurrent && !jsonplace.ElementsOf(r.shown.Bytes).HasAllOf(jsonplace.ElementsOf(at.before))
+		if !at.keeps() || mayBeStale {
 			continue
 		}
 		isDropped, err := r.isDroppedAddition(place, e)
@@ -53,9 +78,6 @@ func (r *replay) keepEditedAdditions(e *Edit) (bool, error) {
 		if with, hasParent := place.Insert(document, jsonplace.WithoutMoved(at.before, document, base), base); isDropped && hasParent {
 			document = with
 		}
-	}
-	if e.IsCurrent {
-		document = withEditedArrays(document, e)
 	}
 	hasAdded := !bytes.Equal(document, r.last.Bytes)
 	r.last = present(document)
@@ -79,32 +101,4 @@ func (r *replay) isDroppedAddition(place jsonplace.Place, e *Edit) (bool, error)
 		}
 	}
 	return false, nil
-}
-
-// withEditedArrays is for elements without IDs, which only the handler can match. If the edit may have changed one that the
-// document lacks, the whole array stays.
-func withEditedArrays(document []byte, e *Edit) []byte {
-	for _, c := range jsonplace.Changes(e.Base, document) {
-		inBase, inDocument := elementsOf(c.Before), elementsOf(c.After)
-		if c.After == nil || len(inDocument) >= len(inBase) {
-			continue
-		}
-		isUnedited := map[string]bool{}
-		for _, element := range slices.Concat(inDocument, elementsOf(e.at(c.Place).after)) {
-			isUnedited[string(element)] = true
-		}
-		mayBeEdited := func(element []byte) bool { return !isUnedited[string(element)] && jsonplace.IsUnnamedContainer(element) }
-		if slices.ContainsFunc(inBase, mayBeEdited) {
-			document, _ = c.Place.Set(document, c.Before) // the document has the place
-		}
-	}
-	return document
-}
-
-// elementsOf returns nil unless the value is an array.
-func elementsOf(value []byte) [][]byte {
-	if !bytes.HasPrefix(value, []byte("[")) {
-		return nil
-	}
-	return slices.Collect(strictjson.Elements(value))
 }

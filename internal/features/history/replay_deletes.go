@@ -20,7 +20,7 @@ func (r *replay) hasRemovedKey(h *Head) bool {
 			return h.IsCurrent && !next.IsCurrent
 		}
 	}
-	return hasSeenPrevious && !r.keyExists
+	return hasSeenPrevious && !r.shown.Exists
 }
 
 // losesToDelete reports whether the key is deleted, and stays so after an edit of its value.
@@ -54,7 +54,7 @@ func (r *replay) keepPutBack(at int) {
 	target, found := r.indexOf[h.ID.undone()]
 	isFirstUndo := found && !r.heads[target].IsUndo
 	// A delete that the undo has not seen, on the other side of a network split, still counts.
-	hasLostToDelete := at+1 == len(r.heads) && !r.keyExists
+	hasLostToDelete := at+1 == len(r.heads) && !r.shown.Exists
 	if followsKeptDelete && isFirstUndo && !hasLostToDelete && slices.Contains(r.inEffect, h) {
 		r.set(r.last)
 	}

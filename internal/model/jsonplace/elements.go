@@ -104,10 +104,3 @@ func WithMovedOut(value, earlier, document []byte) []byte {
 	}
 	return value
 }
-
-// IsUnnamedContainer reports whether an element of an array is an array, or an object without an ID.
-func IsUnnamedContainer(element []byte) bool {
-	element = bytes.TrimSpace(element)
-	kind := kindOf(element)
-	return (kind == '{' || kind == '[') && stepOfElement(element, 0).isIndex
-}

@@ -1,6 +1,7 @@
 package systemtest_test
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -225,10 +226,6 @@ func TestUndoOfAUserKeepsWhatOthersHaveEditedInHisAdditions(t *testing.T) {
 		"an edited card": {board(list(a), "[]"), board(list(a, n, spam), "[]"), board(list(a, edited, spam), "[]"), board(list(a, edited), "[]")},
 		"a moved card":   {board(list(a), "[]"), board(list(a, n, spam), "[]"), board(list(a, spam), list(n)), board(list(a), list(n))},
 		"a member":       {`{"x":1}`, `{"x":2,"card":{"t":"N"}}`, `{"x":2,"card":{"t":"N","by":"Anna"}}`, `{"x":1,"card":{"t":"N","by":"Anna"}}`},
-		"a card without an ID": {
-			`{"x":1,"todo":[{"t":"A"}]}`, `{"x":2,"todo":[{"t":"A"},{"t":"N","by":"Ben"}]}`,
-			`{"x":2,"todo":[{"t":"A"},{"t":"N","by":"Anna"}]}`, `{"x":1,"todo":[{"t":"A"},{"t":"N","by":"Anna"}]}`,
-		},
 		"a lane to which he has moved a card": {
 			`{"lanes":[{"id":"1","cards":[` + a + `]}]}`, lanes("[]", list(a)), lanes("[]", list(a, n)), lanes(list(a), list(n)),
 		},
@@ -286,5 +283,40 @@ func TestUndoOfAUserIsRefusedIfOneEditHasChangedTooManyOfHisCards(t *testing.T) 
 		require.Equal(t, numEdited > 64, strings.Contains(undone.Error, "too many"), undone.Error)
 		require.Equal(t, numEdited, strings.Count(string(d.get(key).Value), "true"))
 		require.Equal(t, numEdited > 64, strings.Contains(string(d.get(key).Value), "false"))
+	}
+}
+
+func TestUndoOfAUserIsRefusedRatherThanDiscardAnEditOfHisAddition(t *testing.T) {
+	t.Parallel()
+	d := openSharedDocs(t, "")
+	// Anna reads after Ben's edit, and saves after Eve's. Without want, the undo must be refused.
+	for name, c := range map[string]struct{ first, ofBen, ofEve, ofAnna, want string }{
+		"no ID": {
+			first: `{"t":[{"t":"A"}]}`, ofBen: `{"t":[{"t":"A"},{"t":"N","v":1}]}`, ofAnna: `{"t":[{"t":"A"},{"t":"N","v":2}]}`,
+		},
+		"no ID, and late": {
+			first: `{"t":[]}`, ofBen: `{"t":[{"t":"N","v":1}]}`, ofEve: `{"x":1,"t":[{"t":"N","v":1}]}`, ofAnna: `{"t":[{"t":"N","v":2}]}`,
+		},
+		"no ID, and only removed": {
+			first: `{"x":1,"t":[]}`, ofBen: `{"x":2,"t":[{"t":"S"},{"u":"T"}]}`, ofAnna: `{"x":3,"t":[{"t":"S"}]}`, want: `{"x":3,"t":[]}`,
+		},
+		"a lane with a card that another has removed": {
+			first: `{"l":[{"id":1,"c":[]}]}`, ofBen: `{"l":[{"id":1,"c":[]},{"id":2,"c":[{"id":"n"},{"id":"m"}]}]}`,
+			ofEve:  `{"l":[{"id":1,"c":[]},{"id":2,"c":[{"id":"m"}]}]}`,
+			ofAnna: `{"l":[{"id":1,"c":[]},{"id":2,"c":[{"id":"n"},{"id":"m","v":1}]}]}`,
+			want:   `{"l":[{"id":1,"c":[]},{"id":2,"c":[{"id":"m","v":1}]}]}`,
+		},
+	} {
+		key := d.create(name+".", c.first)
+		require.NoError(t, d.put(d.ben, key, c.ofBen))
+		form := d.get(key)
+		if c.ofEve != "" {
+			require.NoError(t, d.put(d.eve, key, c.ofEve))
+		}
+		must(d.anna.Save(t.Context(), "photos", form, []byte(c.ofAnna)))
+		before := string(d.get(key).Value)
+		undone := d.undoUser(d.anna, "ben", key)[0]
+		require.Equal(t, c.want == "", undone.Error != "", "%s: %s", name, undone.Error)
+		d.requireValue(key, cmp.Or(c.want, before))
 	}
 }
