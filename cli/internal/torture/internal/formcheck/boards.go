@@ -51,6 +51,8 @@ type cardChange struct {
 	// seen and after are the card as the form had shown it and as it was saved, and from and to its lanes.
 	seen, after card
 	from, to    string
+	// cancelsSave says that the board is again exactly as before the person's previous save, which was offline.
+	cancelsSave bool
 }
 
 func (c *cardChange) vote() int64 { return c.after.Votes - c.seen.Votes }
@@ -94,11 +96,13 @@ type Boards struct {
 	// cards has each board's cards by their IDs, including the removed ones.
 	cards    map[string]map[string]*cardHistory
 	numSaves int
+	// beforeOfflineSave has the base of a person's last save of a board, by key and person, if that was offline.
+	beforeOfflineSave map[[2]string]string
 }
 
 // NewBoards returns the history of some keys that have the value InitialBoard.
 func NewBoards(keys []string) *Boards {
-	b := &Boards{cards: map[string]map[string]*cardHistory{}}
+	b := &Boards{cards: map[string]map[string]*cardHistory{}, beforeOfflineSave: map[[2]string]string{}}
 	for _, key := range keys {
 		b.cards[key] = map[string]*cardHistory{"a": {}, "b": {}, "c": {}}
 	}
@@ -140,6 +144,12 @@ func (b *Boards) Edit(key, shown string, by Author, random *rand.Rand) (string, 
 	h.changes = append(h.changes, c)
 	lanes.apply(c)
 	value, err := json.Marshal(lanes)
+	author := [2]string{key, by.Person}
+	c.cancelsSave = string(value) == b.beforeOfflineSave[author]
+	delete(b.beforeOfflineSave, author)
+	if by.IsOffline {
+		b.beforeOfflineSave[author] = shown
+	}
 	return string(value), err
 }
 

@@ -80,3 +80,25 @@ func TestACardMustHaveAllItsVotes(t *testing.T) {
 	require.Empty(t, b.Check("k", strings.Replace(value, `"votes":2`, `"votes":3`, 1)))
 	require.Contains(t, strings.Join(b.Check("k", strings.Replace(value, `{"id":"a","due":"","votes":2}`, "", 1)), ""), "it is missing")
 }
+
+func TestAMoveThatIsTakenBackNeedsNoReportOnlyIfItWasOffline(t *testing.T) {
+	const movesCToDone = `"done":\[{"id":"c".*"todo":\[\]`
+	for _, isOffline := range []bool{true, false} {
+		anna := formcheck.Author{Person: "anna", IsOffline: isOffline}
+		for seed := uint64(0); ; seed++ {
+			b := formcheck.NewBoards([]string{"k"})
+			edit := func(shown string, by formcheck.Author, seed uint64) string {
+				value, err := b.Edit("k", shown, by, rand.New(rand.NewPCG(seed, 0)))
+				require.NoError(t, err)
+				return value
+			}
+			if moved := edit(formcheck.InitialBoard, anna, firstEdit(t, movesCToDone)); edit(moved, anna, seed) != formcheck.InitialBoard {
+				continue
+			}
+			// Somebody removes it in a form that has it in another lane, and so has not shown her move.
+			ofBen := edit(strings.NewReplacer("doing", "todo", "todo", "doing").Replace(formcheck.InitialBoard), formcheck.Author{}, firstEdit(t, removesA))
+			require.Equal(t, !isOffline, strings.Contains(strings.Join(b.Check("k", ofBen), ""), "is not told"))
+			break
+		}
+	}
+}

@@ -140,6 +140,9 @@ func (h *cardHistory) isLost(index int, result *cardChange) bool {
 	switch {
 	case isReplaced, c.kind == addsCard, c.kind == removesCard:
 		return false
+	case c.cancelsSave:
+		// Anna moves a card offline, and puts it back at once. Her device sends neither save, so she has nothing to lose.
+		return false
 	case result == nil:
 		// Anna has removed the card in one form, and changes it in another. Her device may combine the two.
 		return !slices.ContainsFunc(h.ofKind(removesCard), func(r *cardChange) bool { return r.Person == c.Person })
