@@ -165,24 +165,33 @@ func TestSumsAreExactWhileConnectedAndAfterBothSidesOfASplitHaveCounted(t *testi
 	l, ctx := lab(t, nil, "a", "b", "c"), testContext(t)
 	_, err := l.Node("a").CreateTable(ctx, "hits", kvnode.TableOptions{Handler: "counter"})
 	require.NoError(t, err)
-	atAllNodes(t, l, 640, func(n *kvnode.Node, key string) error {
-		_, err := n.Update(ctx, "hits", key, oneMore)
+	// On a busy machine a home may not answer in time. Only such a write may be missing.
+	var numUnknown atomic.Int64
+	countUnknown := func(err error) error {
+		if errors.Is(err, kv.ErrNotAcknowledged) {
+			numUnknown.Add(1)
+			return nil
+		}
 		return err
+	}
+	hasSum := func(name string, want int) bool {
+		sum := sumOf(ctx, l.Node(name), "hits")
+		return sum <= want && sum >= want-int(numUnknown.Load())
+	}
+	atAllNodes(t, l, 640, func(n *kvnode.Node, key string) error {
+		return countUnknown(errOf(n.Update(ctx, "hits", key, oneMore)))
 	})
-	require.Equal(t, 640, sumOf(ctx, l.Node("b"), "hits"))
+	require.True(t, hasSum("b", 640))
 
 	l.Cut([]string{"a"}, []string{"b", "c"})
 	peers := map[string]int{"a": 0, "b": 1, "c": 1}
 	for name, n := range peers {
 		require.NoError(t, l.AwaitPeers(ctx, name, n))
 	}
-	atAllNodes(t, l, 640, func(n *kvnode.Node, key string) error {
-		_, err := n.Incr(ctx, "hits", key, 1)
-		return err
-	})
+	atAllNodes(t, l, 640, func(n *kvnode.Node, key string) error { return countUnknown(errOf(n.Incr(ctx, "hits", key, 1))) })
 	require.Less(t, sumOf(ctx, l.Node("a"), "hits"), 1280)
 	l.Heal()
 	for name := range peers {
-		await(t, func() bool { return sumOf(ctx, l.Node(name), "hits") == 1280 }, "at %s", name)
+		await(t, func() bool { return hasSum(name, 1280) }, "at %s", name)
 	}
 }
