@@ -159,7 +159,7 @@ func (sh *sharedState) usePushedContext(t *table, w *replica.Write, pushed *push
 	isOfPredecessor := err != nil && !sh.store.isTableID(t, pushed.TableID)
 	isValueLost := isOfPredecessor || hasLostParent && sh.isWholeReadLost(t, w.Key, seen.Edit.Parents)
 	read := seen
-	if err != nil || !sh.dropLostParents(t, w, &seen) {
+	if err != nil || deniesWhatItDeletes(t, pushed) || !sh.dropLostParents(t, w, &seen) {
 		unusable := seen
 		seen = readWithoutContext(t, pushed)
 		seen.Info = unusable.Info
@@ -181,6 +181,19 @@ func (sh *sharedState) usePushedContext(t *table, w *replica.Write, pushed *push
 		w.Edit.PutsBack = takesDeleteBack(t, pushed)
 	}
 	sh.useReadInfo(t, w, &seen)
+}
+
+// deniesWhatItDeletes reports whether a delete says that its key was absent, although the key has only values. Ben sends that
+// with the context of Anna's document. If it replaced her version, the history would have no entry by which to undo it.
+func deniesWhatItDeletes(t *table, pushed *push.Write) (denies bool) {
+	if !pushed.IsNew || !pushed.IsDelete {
+		return false
+	}
+	t.partition(pushed.Key).view(func(r *replica.Replica) {
+		versions := r.Get(pushed.Key)
+		denies = len(versions) > 0 && !slices.ContainsFunc(versions, func(v replica.Version) bool { return v.Deleted })
+	})
+	return denies
 }
 
 // checkPushedBase refuses a write whose context has the hash of another value than its base, unless this node has the

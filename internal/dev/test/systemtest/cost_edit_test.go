@@ -143,7 +143,7 @@ func TestRefusalNamesTheMemberForWhichReplacedValuesAreKept(t *testing.T) {
 	t.Parallel()
 	ctx, l := testContext(t), lab(t, func(c *kvnode.Config) { c.MaxMemory = 256 << 20 }, "a", "b")
 	a, random, value := l.Node("a"), rand.NewChaCha8([32]byte{}), make([]byte, 100_000)
-	must(a.CreateTable(ctx, "drawings", kv.TableOptions{Handler: "json-merge", Ack: kv.AckLocal}))
+	must(a.CreateTable(ctx, "drawings", kv.TableOptions{Handler: "text-merge", Ack: kv.AckLocal}))
 	l.Cut([]string{"a"}, []string{"b"})
 	require.NoError(t, l.AwaitPeers(ctx, "a", 0))
 	var err error

@@ -283,6 +283,17 @@ func TestUndoOfAUserRevivesNoPriceThatHasLost(t *testing.T) {
 	d.requireValue(key, `{"price":20,"title":"lamp"}`)
 }
 
+func TestADeleteThatDeniesItsBaseDestroysNothing(t *testing.T) {
+	t.Parallel()
+	d := openSharedDocs(t, "")
+	key := d.create("k", `{"n":100}`)
+	read := d.get(key)
+	read.Value = nil
+	d.push(read, push.Write{IsDelete: true})
+	d.undoBen()
+	d.requireValue(key, `{"n":100}`)
+}
+
 func TestEachKeyOfABatchIsUndone(t *testing.T) {
 	t.Parallel()
 	d := openSharedDocs(t, "")
