@@ -8,6 +8,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"slices"
+	"sync"
 
 	"github.com/kvnode/kvnode/internal/model/jsonplace"
 	"github.com/kvnode/kvnode/internal/model/textruns"
@@ -30,27 +31,39 @@ func (r *replay) mergeKeepingAdditions(e *Edit, handler Handler) (_ Value, overl
 	if err != nil || len(overlaps) == 0 {
 		return merged, overlaps, err
 	}
-	// A late edit may have lost against a real removal, and then readers do not get it either.
-	if lost := r.removedFrom(merged, e); len(lost) > 0 && (e.IsCurrent || r.shown.Exists && len(r.removedFrom(r.shown, e)) == 0) {
-		return Value{}, nil, reversal{edit: r.newest}.refuseAt(lost)
+	return merged, overlaps, r.checkNothingRemoved(merged, e)
+}
+
+// checkNothingRemoved refuses the undo if its result lacks something that an edit has changed, and that readers get.
+func (r *replay) checkNothingRemoved(result Value, e *Edit) error {
+	lost, err := r.removedFrom(result, e)
+	if err != nil || len(lost) == 0 {
+		return err
 	}
-	return merged, overlaps, nil
+	if !e.IsCurrent {
+		// A late edit may have lost against a real removal, and then readers do not get it either.
+		hidden, err := r.removedFrom(r.shown, e)
+		if err != nil || len(hidden) > 0 || !r.shown.Exists {
+			return err
+		}
+	}
+	return reversal{edit: r.newest}.refuseAt(lost)
 }
 
 // removedFrom returns the places at which a document lacks something that an edit has changed. Taking that edit back
 // overlaps there, and json-merge names the absent member, or the element's array.
-func (r *replay) removedFrom(document Value, e *Edit) []string {
+func (r *replay) removedFrom(document Value, e *Edit) ([]string, error) {
 	if !document.Exists || !e.HasBase() || !e.HasValue() {
-		return nil
+		return nil, nil
 	}
 	undone, overlaps, err := r.handler(document, e.base(), e.value())
 	if err != nil {
-		return nil // a handler that leaves overlaps to a person has not discarded any
+		return nil, err
 	}
 	return slices.DeleteFunc(overlaps, func(place string) bool {
 		value := valueAt(undone.Bytes, place)
 		return value != nil && value[0] != '['
-	})
+	}), nil
 }
 
 // keepEditedAdditions gives the result so far those additions of dropped edits that an edit has changed or moved. It reports
@@ -64,10 +77,11 @@ func (r *replay) keepEditedAdditions(e *Edit) (bool, error) {
 	if len(places) > maxRemovedPlaces {
 		return false, r.newest.Refuse("others have edited too many of the values that it has added: " + adviceToSave)
 	}
+	shown := sync.OnceValue(func() jsonplace.Elements { return jsonplace.ElementsOf(r.shown.Bytes) })
 	for _, place := range places {
 		at := e.at(place)
 		// Anna's old form has Ben's lane with a card that Carl has removed since. That must not return with the lane.
-		mayBeStale := !e.IsCurrent && !jsonplace.ElementsOf(r.shown.Bytes).HasAllOf(jsonplace.ElementsOf(at.before))
+		mayBeStale := !e.IsCurrent && !shown().HasAllOf(jsonplace.ElementsOf(at.before))
 		if !at.keeps() || mayBeStale {
 			continue
 		}
@@ -75,7 +89,10 @@ func (r *replay) keepEditedAdditions(e *Edit) (bool, error) {
 		if err != nil {
 			return false, err
 		}
-		if with, hasParent := place.Insert(document, jsonplace.WithoutMoved(at.before, document, base), base); isDropped && hasParent {
+		if !isDropped {
+			continue
+		}
+		if with, hasParent := place.Insert(document, jsonplace.WithoutMoved(at.before, document, base), base); hasParent {
 			document = with
 		}
 	}
