@@ -232,7 +232,7 @@ func (s *Store) Of(p kv.Person) (rows []Row) {
 	var shown []numberedRow
 	for _, r := range s.people[name].rows {
 		// A move that has won or lost no longer matters once a removal has won against that edit, or a later one.
-		if removal := s.people[name].rows[idOfRemoval(r.ID)]; r.Report != nil && r.Order > removal.Order {
+		if r.Report != nil && r.Order > s.people[name].rows[idOfRemoval(r.ID)].Order {
 			shown = append(shown, r)
 		}
 	}

@@ -19,6 +19,9 @@ func isName(name []byte) bool {
 	return len(name) >= minNameBytes && len(name) <= nameBytes && len(bytes.Trim(name, "0123456789abcdef")) == 0
 }
 
+// IsLaterName reports whether a name is that of an update after the first content.
+func IsLaterName(name string) bool { return len(name) == nameBytes && isName([]byte(name)) }
+
 // IsIn reports whether a document without white space has an update.
 func IsIn(document []byte) bool {
 	for {

@@ -10,10 +10,9 @@ import (
 	"bytes"
 	"encoding/json"
 	"reflect"
-	"regexp"
-)
 
-var yjsUpdateName = regexp.MustCompile(`^[0-9a-f]{16}$`)
+	"github.com/kvnode/kvnode/internal/base/format/yjsfield"
+)
 
 // noMember stands for a member or an element that a value lacks. Unlike nil, it differs from null.
 type noMember struct{}
@@ -71,7 +70,7 @@ func changesMembersAgain(base, first, second map[string]any) bool {
 
 func isYjsUpdate(name string, value any) bool {
 	_, isString := value.(string)
-	return isString && yjsUpdateName.MatchString(name)
+	return isString && yjsfield.IsLaterName(name)
 }
 
 // changesElementsAgain takes a nil base if that was no array.
