@@ -183,15 +183,14 @@ func (sh *sharedState) usePushedContext(t *table, w *replica.Write, pushed *push
 	sh.useReadInfo(t, w, &seen)
 }
 
-// deniesWhatItDeletes reports whether a delete says that its key was absent, although the key has only values. Ben sends that
+// deniesWhatItDeletes reports whether a delete says that its key was absent, although the key has a value. Ben sends that
 // with the context of Anna's document. If it replaced her version, the history would have no entry by which to undo it.
 func deniesWhatItDeletes(t *table, pushed *push.Write) (denies bool) {
 	if !pushed.IsNew || !pushed.IsDelete {
 		return false
 	}
 	t.partition(pushed.Key).view(func(r *replica.Replica) {
-		versions := r.Get(pushed.Key)
-		denies = len(versions) > 0 && !slices.ContainsFunc(versions, func(v replica.Version) bool { return v.Deleted })
+		denies = slices.ContainsFunc(r.Get(pushed.Key), func(v replica.Version) bool { return !v.Deleted })
 	})
 	return denies
 }

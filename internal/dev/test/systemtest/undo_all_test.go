@@ -294,6 +294,23 @@ func TestADeleteThatDeniesItsBaseDestroysNothing(t *testing.T) {
 	d.requireValue(key, `{"n":100}`)
 }
 
+func TestADeleteThatDeniesItsBaseDestroysNothingBesideATombstone(t *testing.T) {
+	t.Parallel()
+	ctx, app, n := openSharing(t, "")
+	must(n.CreateTable(ctx, "photos", kv.TableOptions{Documents: true, History: "1d", HandlerConfig: new(`{"":"edit-wins"}`)}))
+	d := app.shareDocs(n, n)
+	key := d.create("k", `{"n":100}`)
+	old := d.get(key)
+	must(d.anna.Delete(ctx, "photos", []string{key}, rest.WithContext(old.Context)))
+	must(d.eve.Save(ctx, "photos", old, []byte(`{"n":99}`)))
+	read := d.get(key)
+	require.Len(t, read.Siblings, 2)
+	read.Value = nil
+	d.push(read, push.Write{IsDelete: true})
+	d.undoBen()
+	d.requireValue(key, `{"n":99}`)
+}
+
 func TestEachKeyOfABatchIsUndone(t *testing.T) {
 	t.Parallel()
 	d := openSharedDocs(t, "")
