@@ -159,11 +159,12 @@ func (sh *sharedState) pushedTable(w *push.Write) (*table, error) {
 	return t, nil
 }
 
-// pushResult is the receipt of a write, and the creation time of its value.
+// pushResult is the receipt of a write, the creation time of its value, and what its device has seen.
 type pushResult struct {
 	receipt.Receipt
 
-	created erasure.Time
+	created  erasure.Time
+	lastRead merge.LastRead
 }
 
 // pushOne applies a write unless an earlier attempt has.
@@ -172,6 +173,10 @@ func (e *Engine) pushOne(ctx context.Context, t *table, user string, w *push.Wri
 	if err != nil {
 		return pushResult{}, err
 	}
+	if len(checks.Seen) > 0 {
+		ws[0].Edit.LastRead = e.shared.lastReadOfAll(t, w.Key, checks.Seen)
+	}
+	lastRead := ws[0].Edit.LastRead
 	ws[0].SetDelivery(e.shared.deliveryOf(t, w, sentContext, checks))
 	wrongBase := cmp.Or(e.shared.checkFollowsKept(t, w.Key, checks), checkPushedBase(t, &ws[0], w), e.runChecks(ctx, t, w, checks),
 		e.shared.checkClaimedCreation(t, &ws[0], push.CreationOf(w.Context)))
@@ -213,14 +218,14 @@ func (e *Engine) pushOne(ctx context.Context, t *table, user string, w *push.Wri
 	})
 	switch {
 	case errors.Is(err, errDelivered):
-		return pushResult{earlier, e.shared.creationOfRepeated(t, &ws[0], earlier.Dot, erasure.Time(earlier.Time))}, nil
+		return pushResult{earlier, e.shared.creationOfRepeated(t, &ws[0], earlier.Dot, erasure.Time(earlier.Time)), lastRead}, nil
 	case err != nil:
 		return pushResult{}, err
 	case rebased != nil:
 		rebased.journalOverlaps()
 	}
 	e.announce(t, ws, done)
-	return pushResult{receipt.Receipt{Dot: done[0].Dot, Carrier: done[0].Dot}, e.shared.creationOfWrite(t, &ws[0])}, nil
+	return pushResult{receipt.Receipt{Dot: done[0].Dot, Carrier: done[0].Dot}, e.shared.creationOfWrite(t, &ws[0]), lastRead}, nil
 }
 
 // pushedWrite validates and converts a device's write.
@@ -312,6 +317,9 @@ func (sh *sharedState) tokenOfPush(t *table, w *push.Write, made pushResult) str
 	stored := t.partition(w.Key).versions(w.Key)
 	wasRebased := differsFromSent(made.Dot, stored, w.Value, w.IsDelete)
 	info.Time = sh.timeOfWrite(t, stored, made.Dot)
+	if !w.IsDelete {
+		info.LastRead = string(made.lastRead)
+	}
 	switch read := readinfo.Of(w.Context).Time; {
 	case wasRebased && info.Time != 0:
 		// A device edits the note on Monday and the price on Tuesday, and the office sets a price on Wednesday. The version

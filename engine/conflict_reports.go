@@ -214,7 +214,7 @@ func (r *reporter) isOfSide(s fieldstamp.Stamp, isApplied bool, plan merge.Stamp
 		return false
 	}
 	if r.seen == nil {
-		r.job.t.partition(r.job.key).view(func(rep *replica.Replica) { r.seen = new(rep.Edits().SeenBy(r.job.key, plan.Read)) })
+		r.job.t.partition(r.job.key).view(func(rep *replica.Replica) { r.seen = new(rep.Edits().SeenBy(r.job.key, plan)) })
 	}
 	// Anna voted last month, and Dan today. Ben has removed the card with her vote in it, so only Dan's is lost. Where
 	// that cannot be told any more, the newest is.

@@ -44,7 +44,7 @@ const (
 	marksDiskFormat = 4
 	// removalsDiskFormat added handler records with kv.RemovalsWin. An earlier release would skip them, and merge without the
 	// table's rules. It also added field stamps that name their writers, whose names an earlier release would take for stamps,
-	// and the patches of objects, without which it would load old values.
+	// notes with a last read, which it would take for overlaps, and the patches of objects, without which it would load old values.
 	removalsDiskFormat = 5
 	// diskFormat is the latest version.
 	diskFormat = removalsDiskFormat

@@ -50,3 +50,23 @@ func TestDiskKeepsTheFirstFormatUntilItHasAMergeMode(t *testing.T) {
 		})
 	}
 }
+
+func TestDiskGetsTheFifthFormatWithItsFirstLastRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, disk := clusterWithDocumentHandler(t), &enginetest.Disk{}
+		a := c.Start("a", disk.Use)
+		require.NoError(t, a.AwaitReady(t.Context()))
+		installDocumentHandler(t, c)
+		options := kv.TableOptions{Handler: "documents", Storage: kv.OnDisk, Deletes: kv.VisibleDeletes, Removals: kv.RemovalsLose}
+		_, err := a.CreateTable(t.Context(), "carts", options)
+		require.NoError(t, err)
+		put(t, a, "carts", "k", `{"n":1}`)
+		old := get(t, a, "k")
+		put(t, a, "carts", "k", `{"n":2}`)
+		require.Less(t, formatOf(t, disk), 5)
+
+		_, err = a.Delete(t.Context(), "carts", []string{"k"}, kv.WithContext(old.Context))
+		require.NoError(t, err)
+		require.Equal(t, 5, formatOf(t, disk))
+	})
+}

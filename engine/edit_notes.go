@@ -165,7 +165,27 @@ func (sh *sharedState) useReadInfo(t *table, w *replica.Write, seen *replica.Pre
 	if seen.Info.Time != 0 {
 		editOf(w).ReadTime = clock.TimestampOf(timeOf(replica.InstantOf(seen.Info.Time)))
 	}
+	if read := sh.lastReadOf(t, seen); read != "" {
+		editOf(w).LastRead = read
+	}
 	useHashOfRead(t, w, seen)
+}
+
+// lastReadOf returns what the client of a context has seen of the edits of others, or "" if the context does not say.
+func (sh *sharedState) lastReadOf(t *table, seen *replica.Precondition) merge.LastRead {
+	isOnlyOneSibling := seen.IsPartial || seen.Edit != nil && seen.Edit.Read == merge.PartialRead
+	foundAbsent := seen.Edit != nil && seen.Edit.Base.Kind == merge.Absent
+	switch {
+	case !t.writesStamps() || !sh.store.understands(level17):
+		return ""
+	case seen.Info.LastRead != "":
+		return merge.LastRead(seen.Info.LastRead)
+	case foundAbsent:
+		return merge.NewLastRead(0)
+	case isOnlyOneSibling, len(seen.Context)+len(seen.Over) == 0, seen.Info.Time == 0:
+		return ""
+	}
+	return merge.NewLastRead(seen.Info.Time, seen.Context, seen.Over)
 }
 
 // useHashOfRead notes what a delete or a partial write has read, and recognizes the put that takes it back.

@@ -36,19 +36,13 @@ func playWithLamps(t *testing.T, stories ...func(*lamp)) {
 func playWithLampsIn(t *testing.T, table kv.TableOptions, stories ...func(*lamp)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		host, err := plugins.NewHost(plugins.Config{})
-		require.NoError(t, err)
-		t.Cleanup(func() { require.NoError(t, host.Close(context.Background())) })
-		c := enginetest.NewCluster(t, 1)
-		c.UseResolver(handlers.Resolver{Host: host})
+		c := clusterWithDocumentHandler(t)
 		c.StartAll("a", "b")
-		builtin, _ := handlers.Builtin("json-merge")
-		_, err = c.Node("a").InstallPlugin(t.Context(), "documents", builtin.Module, builtin.Limits)
-		require.NoError(t, err)
+		installDocumentHandler(t, c)
 		rules := cmp.Or(table.HandlerConfig, new(`{"/n":"sum"}`))
 		options := kv.TableOptions{Handler: "documents", HandlerConfig: rules, Schema: kv.AnyJSON, Deletes: table.Deletes, Ack: kv.AckLocal}
 		options.Removals = table.Removals
-		_, err = c.Node("a").CreateTable(t.Context(), "carts", options)
+		_, err := c.Node("a").CreateTable(t.Context(), "carts", options)
 		require.NoError(t, err)
 		s := openShop(t, c.Node("a"))
 		for i, story := range stories {
@@ -59,6 +53,25 @@ func playWithLampsIn(t *testing.T, table kv.TableOptions, stories ...func(*lamp)
 			story(l)
 		}
 	})
+}
+
+// clusterWithDocumentHandler returns a cluster without nodes, which can run the real json-merge.
+func clusterWithDocumentHandler(t *testing.T) *enginetest.Cluster {
+	t.Helper()
+	host, err := plugins.NewHost(plugins.Config{})
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, host.Close(context.Background())) })
+	c := enginetest.NewCluster(t, 1)
+	c.UseResolver(handlers.Resolver{Host: host})
+	return c
+}
+
+// installDocumentHandler installs json-merge as "documents".
+func installDocumentHandler(t *testing.T, c *enginetest.Cluster) {
+	t.Helper()
+	builtin, _ := handlers.Builtin("json-merge")
+	_, err := c.Node("a").InstallPlugin(t.Context(), "documents", builtin.Module, builtin.Limits)
+	require.NoError(t, err)
 }
 
 func (l *lamp) read(at string) kv.Entry { return get(l.t, l.c.Node(at), l.key) }

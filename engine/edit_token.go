@@ -113,6 +113,9 @@ func (sh *sharedState) tokenOfWrite(t *table, w *replica.Write, d replica.Writte
 	// covered the whole key, her second put would discard Bob's edit, which she has never seen.
 	seen, e := appendLastDots(nil, d.Context), merge.Edit{Parents: []clock.Dot{d.Dot}}
 	own := versionsOfOwnTag(d.Dot, differsFromSent(d.Dot, d.Versions, w.Value, w.Delete))
+	if !w.Delete && w.Edit != nil {
+		info.LastRead = string(w.Edit.LastRead)
+	}
 	switch {
 	case !w.Delete && d.Dot.IsZero() && w.Context != nil:
 		// The edit was rebased, and has lost against a delete, so nothing was written. The next one counts by its base alone.

@@ -181,6 +181,20 @@ func (sh *sharedState) usePushedContext(t *table, w *replica.Write, pushed *push
 		w.Edit.PutsBack = takesDeleteBack(t, pushed)
 	}
 	sh.useReadInfo(t, w, &seen)
+	if isContextDropped := w.Edit.LastRead == "" && err == nil; isContextDropped {
+		w.Edit.LastRead = sh.lastReadOf(t, &read)
+	}
+}
+
+// lastReadOfAll returns what a device has seen, given the contexts of push.Checks.Seen.
+func (sh *sharedState) lastReadOfAll(t *table, key string, contexts []string) merge.LastRead {
+	reads := make([]merge.LastRead, len(contexts))
+	for i, context := range contexts {
+		if seen, err := sh.readEdited(t, key, context); err == nil {
+			reads[i] = sh.lastReadOf(t, &seen)
+		}
+	}
+	return merge.JoinLastReads(reads)
 }
 
 // deniesWhatItDeletes reports whether a delete says that its key was absent, although the key has a value. Ben sends that

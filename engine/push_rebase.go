@@ -83,6 +83,7 @@ func (rb *pushedRebase) run(ctx context.Context) error {
 	edit := sh.editOfRead(t, rb.read, entry)
 	edit.ID, edit.Writer, edit.IsRebased = w.Receipt.ID, merge.Device, true
 	edit.Listed, edit.Overlaps = listed, rb.overlapsToKeep()
+	edit.LastRead = w.Edit.LastRead
 	w.Value, w.Context, w.Edit = value, contextOf(rb.read.seen), &edit
 	w.BaseCreated = sh.creationOfRead(t, w.Key, rb.read.versions)
 	return nil
@@ -99,7 +100,7 @@ func (rb *pushedRebase) applyChange(ctx context.Context, listed *merge.Listed) (
 		return w.Value, nil
 	}
 	edited := replica.Version{Value: w.Value, Stamp: rb.editTime()}.WithAuthor(newAuthor(w.Receipt.User, w.Receipt.Device))
-	edit := merge.Edit{ID: w.Receipt.ID, Base: merge.Value{Bytes: rb.base}, Listed: listed}
+	edit := merge.Edit{ID: w.Receipt.ID, Base: merge.Value{Bytes: rb.base}, Listed: listed, LastRead: w.Edit.LastRead}
 	if err := rb.merge(ctx, edited, &edit); err != nil {
 		return nil, err
 	}

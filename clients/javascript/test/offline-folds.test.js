@@ -14,6 +14,7 @@ import { gunzipSync } from "node:zlib";
 const internal = (name) => import(new URL(name, import.meta.resolve("kvnode/offline")));
 const { loadHandler } = await internal("handler.js");
 const { BLOCKED, DELIVERED, LATER } = await internal("push-codec.js");
+const { sourcesText } = await internal("queue/checks.js");
 const { Queue } = await internal("queue/queue.js");
 const { idOf, isEqual } = await internal("wire.js");
 
@@ -46,6 +47,13 @@ class Cluster {
 
   has(node, context) {
     return this.#contexts.get(context).ids.every((id) => node.has(id));
+  }
+
+  /** Asserts that a write without a context names one whose value has the same edits of others as its base. */
+  checkSeen({ base }, checks) {
+    const ofOthers = (value) => editsOf(value).filter((edit) => this.knows(edit));
+    const [, context] = checks.split(" seen=");
+    assert.deepEqual(ofOthers(this.#contexts.get(context).value), ofOthers(base), "the last read is wrong");
   }
 
   knows(number) {
@@ -113,6 +121,7 @@ class Device {
       const copies = new Map(pushes.lackingContext().map(({ position }) => [position, this.copy]));
       return pushes.next(this.now, { isLarge: false, limit: 1, copies });
     });
+    if (this.sent?.base && !this.sent.context) this.cluster.checkSeen(this.sent, sourcesText(this.tabs[0], this.sent));
     return this.sent;
   }
 

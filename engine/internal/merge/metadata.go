@@ -105,12 +105,16 @@ func (m *Metadata) With(p erasure.Provenance, n Notes) *Metadata {
 	return &Metadata{Provenance: p, Notes: n}
 }
 
-// forRecord returns the metadata with only the role as its notes. m may be nil.
+// forRecord returns the metadata with only the role and the last read as its notes. m may be nil.
 func (m *Metadata) forRecord() *Metadata {
 	if len(m.StoredNotes()) <= notesTrailerBytes {
 		return m
 	}
-	out := m.WithNotes(newNotes("", m.Notes.lostRead(), m.Notes.Mark()))
+	kept := newNotes("", m.Notes.lostRead(), m.Notes.Mark())
+	if m.Notes.hasLastRead() {
+		kept = notesWithLastRead("", m.Notes.lastRead(), m.Notes.Mark())
+	}
+	out := m.WithNotes(kept)
 	if out != nil { // these may share their memory with the notes
 		out.User = strings.Clone(out.User)
 		out.Provenance = erasure.Provenance(strings.Clone(string(out.Provenance)))

@@ -11,21 +11,22 @@ import (
 
 // Notes is what a version carries for later merges and reads: its field stamps, its role (deletes.go) and, for a
 // settlement or a rebased write, the overlaps that nobody has read (overlaps.go). The node that accepts the write fixes
-// them, so all nodes plan alike. A record keeps only the role.
+// them, so all nodes plan alike. A record keeps only the role and the last read (seen.go).
 //
 // Notes are kept in their encoded form, which ends with a byte that UTF-8 never has, and can therefore follow a text:
 //
 //	stamps, overlaps, the length of each (2 bytes), role, 0xfd
 //
 // The role CarriesLost includes the name of a version, which takes the place of the overlaps. So do the counts of
-// an increment (package increments), which has countsMark in place of a role. With the role CarriesLast, the only stamp
-// dates the last value. Handlers never get the stamps of a tombstone.
+// an increment (package increments), which has countsMark in place of a role, and a last read, which adds lastReadMark to
+// the role. With the role CarriesLast, the only stamp dates the last value. Handlers never get the stamps of a tombstone.
 type Notes string
 
 const (
 	notesTrailerBytes = 6
 	notesEnd          = 0xfd
 	countsMark        = 0x80
+	lastReadMark      = 0x40
 )
 
 func newNotes(stamps fieldstamp.List, overlaps string, role Role) Notes {
@@ -36,6 +37,27 @@ func newNotes(stamps fieldstamp.List, overlaps string, role Role) Notes {
 	binary.BigEndian.PutUint16(trailer[:], uint16(len(stamps)))
 	binary.BigEndian.PutUint16(trailer[2:], uint16(len(overlaps)))
 	return Notes(string(stamps) + overlaps + string(trailer[:]))
+}
+
+// notesWithLastRead is newNotes for a version without overlaps.
+func notesWithLastRead(stamps fieldstamp.List, read LastRead, role Role) Notes {
+	if read == "" {
+		return newNotes(stamps, "", role)
+	}
+	return newNotes(stamps, string(read), role|lastReadMark)
+}
+
+// NamesWriters reports whether notes have names of writers or a last read, which version 0.4.0 would misread.
+func NamesWriters(n Notes) bool { return n.hasLastRead() || n.Stamps().HasWriters() }
+
+func (n Notes) hasLastRead() bool { return n != "" && n[len(n)-2]&lastReadMark != 0 }
+
+func (n Notes) lastRead() LastRead {
+	if !n.hasLastRead() {
+		return ""
+	}
+	from, size := n.lengths()
+	return LastRead(n[from : from+size])
 }
 
 // notesOfCarriedLast takes the time of the last value, or 0.
@@ -111,7 +133,7 @@ func (n Notes) Mark() Role {
 	if n == "" || n.hasCounts() {
 		return NoRole
 	}
-	return Role(n[len(n)-2])
+	return Role(n[len(n)-2] &^ lastReadMark)
 }
 
 // Listed is what a handler has found that a write changes in Base. That is nil at a home node.
@@ -164,6 +186,10 @@ func (s *Store) NotesFor(k *Key, e *Edit, d *Draft, v Version, isSettlement bool
 	}
 	if d.role == CarriesLost {
 		return newNotes(stamps.List(), encodeLostRead(e.LostRead), d.role)
+	}
+	leavesSibling := slices.ContainsFunc(k.Versions, func(v Version) bool { return !d.Replaces(v.Dot) })
+	if isOfOldRead := leavesSibling || len(d.record.Past) == 0; isOfOldRead && e.Overlaps == nil {
+		return notesWithLastRead(stamps.List(), e.LastRead, d.role)
 	}
 	return newNotes(stamps.List(), e.Overlaps.encode(), d.role)
 }
@@ -223,9 +249,9 @@ func (s *Store) NotesOf(key string, current []Version, d clock.Dot) Notes {
 }
 
 // PlanOfChange returns the plan that applies a version without a record to the result of a key's versions. e has its base,
-// role and changes, and the last value of a key that is absent.
+// role, last read and changes, and the last value of a key that is absent.
 func PlanOfChange(versions []Version, result, edited Version, e *Edit) Plan {
-	SetNotes(&edited, newNotes("", "", e.Mark))
+	SetNotes(&edited, notesWithLastRead("", e.LastRead, e.Mark))
 	p := PlanWithBase([]Version{result, edited}, Version{Value: e.Base})
 	if e.Last != nil {
 		p.last = datedLast{Value{Bytes: e.Last}, e.LastTime}

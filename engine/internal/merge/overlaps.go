@@ -48,7 +48,7 @@ func (o *Overlaps) encode() string {
 // HasOverlaps reports whether the notes keep overlaps.
 func (n Notes) HasOverlaps() bool {
 	_, size := n.lengths()
-	return size > 0 && n.Mark() != CarriesLost && !n.hasCounts()
+	return size > 0 && n.Mark() != CarriesLost && !n.hasCounts() && !n.hasLastRead()
 }
 
 func (n Notes) overlaps() (o Overlaps) {

@@ -22,8 +22,8 @@ type Stamps struct {
 	Applied int
 	// IsRun says that the edit stands for a run of edits.
 	IsRun bool
-	// Read is the write whose ancestry the call's base has: the edit itself, or the start of its run.
-	Read clock.Dot
+	// read is the write whose ancestry the call's base has: the edit itself, or the start of its run.
+	read Version
 	// pending has the step of the call, and those after it.
 	pending []step
 }
@@ -34,6 +34,10 @@ func (s Stamps) IsPending(write fieldstamp.Origin) bool {
 		isInRun := p.until.coversOrigin(write) && !p.since.coversOrigin(write)
 		return isInRun || fieldstamp.OriginOf(p.edit.Dot) == write
 	})
+}
+
+func (v Vector) coversOrigin(o fieldstamp.Origin) bool {
+	return slices.ContainsFunc(v, func(d clock.Dot) bool { return fieldstamp.OriginOf(d).Actor == o.Actor && d.Counter >= o.Counter })
 }
 
 // Rules say how a plan is carried out.
@@ -133,9 +137,9 @@ func (r runner) call(result, edit, base Version) (_ Version, err error) {
 		return result, ErrUnknownBase
 	}
 	older, newer := result.whole(), edit.whole()
-	stamps := Stamps{List: r.stamps, Edit: 2, IsRun: r.pending[0].isRun, Read: edit.Dot, pending: r.pending}
+	stamps := Stamps{List: r.stamps, Edit: 2, IsRun: r.pending[0].isRun, read: edit, pending: r.pending}
 	if stamps.IsRun {
-		stamps.Read = base.Dot
+		stamps.read = base
 	}
 	if older.compareTime(newer) > 0 {
 		older, newer = newer, older

@@ -49,7 +49,7 @@ func (v Version) withOnlyMetadata(m *merge.Metadata) Version {
 // the disk.
 func (r *Replica) HasAuthors() bool { return r.objects.hasMetadata }
 
-// NamesWriters reports whether the replica has ever stored a version whose field stamps name their writers.
+// NamesWriters reports whether the replica has ever stored notes for which merge.NamesWriters is true.
 func (r *Replica) NamesWriters() bool { return r.objects.namesWriters }
 
 // WithoutAuthors returns a delta whose encoding leaves out all metadata.

@@ -309,7 +309,7 @@ func (cs *cells) replace(old *cell, e *entry) *cell {
 	var oldest erasure.Time
 	for i := range e.Versions {
 		cs.hasMetadata = cs.hasMetadata || e.Versions[i].metadata() != nil
-		cs.namesWriters = cs.namesWriters || e.Versions[i].Notes().Stamps().HasWriters()
+		cs.namesWriters = cs.namesWriters || merge.NamesWriters(e.Versions[i].Notes())
 		if p := e.Versions[i].Provenance(); p != "" {
 			if oldest == 0 {
 				oldest = OldestProvenance(e.Versions).Created()

@@ -7,13 +7,17 @@ import (
 	"strings"
 )
 
-// MaxSources limits the sources of one write.
-const MaxSources = 16
+// MaxSources and MaxSeen limit those lists of one write.
+const (
+	MaxSources = 16
+	MaxSeen    = 16
+)
 
 const (
 	repeatedWord = "repeated"
 	resentWord   = "resent"
 	afterPrefix  = "after="
+	seenPrefix   = "seen="
 )
 
 // Checks asks a core to refuse a write in cases that the write itself does not show. They follow its context, each after
@@ -25,6 +29,8 @@ const (
 //     erased if that value is, and as conflict if it creates a key that exists.
 //   - "resent": the write was delivered, and the cluster has lost it.
 //   - after=CONTEXT: the answer to the oldest kept write of the key had this context. The write waits if that is lost.
+//   - seen=CONTEXT: the write names no version, but its base has the edits of others that the value with this context has.
+//     That refuses nothing, and tells whose edits a removal discards unseen.
 type Checks struct {
 	// IsRepeated says that an earlier attempt may have been applied.
 	IsRepeated bool
@@ -33,6 +39,8 @@ type Checks struct {
 	// IsResent and After are for kept writes; see the package comment.
 	IsResent bool
 	After    string
+	// Seen has contexts.
+	Seen []string
 }
 
 // Source is a key of the write's table, and the creation time of the value that was read there.
@@ -56,6 +64,9 @@ func (c Checks) Suffix() string {
 	for _, s := range c.Sources[:min(len(c.Sources), MaxSources)] {
 		b = fmt.Appendf(b, " %d:%s", s.Created, base64.StdEncoding.EncodeToString([]byte(s.Key)))
 	}
+	for _, context := range c.Seen[:min(len(c.Seen), MaxSeen)] {
+		b = append(b, " "+seenPrefix+context...)
+	}
 	return string(b)
 }
 
@@ -67,6 +78,9 @@ func CutChecks(sent string) (context string, c Checks) {
 		c.IsResent = c.IsResent || word == resentWord
 		if after, ok := strings.CutPrefix(word, afterPrefix); ok {
 			c.After = after
+		}
+		if seen, ok := strings.CutPrefix(word, seenPrefix); ok && len(c.Seen) < MaxSeen {
+			c.Seen = append(c.Seen, seen)
 		}
 		digits, encoded, _ := strings.Cut(word, ":")
 		created, badTime := strconv.ParseInt(digits, 10, 64)

@@ -1,11 +1,12 @@
 // Package readinfo encodes what a causal context says about the value that was read with it.
 //
-// A token begins with its version and a binding of 8 bytes. Unless the version is 1, a byte follows whose three
+// A token begins with its version and a binding of 8 bytes. Unless the version is 1, a byte follows whose four
 // highest bits announce these fields:
 //
 //	0x80    the value's creation time in Unix milliseconds, 6 bytes
 //	0x40    the value's XXH3 hash, 8 bytes; after a delete, that of HashOfDeleted
 //	0x20    the time of the newest version in Unix milliseconds, 6 bytes
+//	0x10    a length of one byte, and the client's last read of the edits of others (merge.LastRead)
 //
 // They can be read without the cluster's secret, as a device has to, and a node after a restore.
 package readinfo
@@ -26,6 +27,7 @@ const (
 	hasCreated   = 0x80
 	hasHash      = 0x40
 	hasTime      = 0x20
+	hasLastRead  = 0x10
 	timeBytes    = 6
 	hashBytes    = 8
 )
@@ -37,6 +39,8 @@ type Info struct {
 	Hash    uint64
 	// Time lets an edit be dated after its read, whatever the clock of its device says.
 	Time int64
+	// LastRead is set in the answer to a write, which says nothing else about the edits of others. It has at most 255 bytes.
+	LastRead string
 }
 
 // HashOf returns the Hash of a value.
@@ -88,6 +92,10 @@ func (i Info) Append(b []byte, form byte) []byte {
 		b[at] |= hasTime
 		b = appendTime(b, i.Time)
 	}
+	if i.LastRead != "" {
+		b[at] |= hasLastRead
+		b = append(append(b, byte(len(i.LastRead))), i.LastRead...)
+	}
 	return b
 }
 
@@ -120,10 +128,12 @@ func Cut(token []byte) (i Info, form byte, rest []byte, ok bool) {
 		return n
 	}
 	i = Info{Created: int64(field(hasCreated, timeBytes)), Hash: field(hasHash, hashBytes), Time: int64(field(hasTime, timeBytes))}
-	if !ok {
+	size := int(field(hasLastRead, 1))
+	if !ok || size > len(rest) {
 		return Info{}, 0, nil, false
 	}
-	return i, flags &^ (hasCreated | hasHash | hasTime), rest, true
+	i.LastRead = string(rest[:size])
+	return i, flags &^ (hasCreated | hasHash | hasTime | hasLastRead), rest[size:], true
 }
 
 // Of returns what a context says, without verifying it. A malformed one says nothing.

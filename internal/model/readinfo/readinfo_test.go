@@ -16,6 +16,7 @@ func TestFieldsAreReadBackAndNeverFromATruncatedToken(t *testing.T) {
 		"03":                             {},
 		"83010203040506":                 {Created: 0x010203040506},
 		"630000000000000009000000000007": {Hash: 9, Time: 7},
+		"33000000000007026162":           {Time: 7, LastRead: "ab"},
 		"430000000000000009":             {Hash: 9},
 		"c30102030405060000000000000009": {Created: 0x010203040506, Hash: 9},
 	} {

@@ -22,7 +22,7 @@ import { idOf, isASCII, keyBytes } from "./wire.js";
  * @property {boolean} [isTyped] The rules of queue/joins.js apply.
  */
 
-const CONTEXT = /^pending\.(\w+)\.(\d+)\.([\d-]*)(m?)\.([\w-]*)(?:~(\d+))?$/;
+const CONTEXT = /^pending\.(\w+)\.(\d+)\.([\d-]*)(m?)\.([\w-]*)(?:~(\d+))?(?:\.([\w-]+))?$/;
 const MIN_REMEMBERED_BYTES = 1024;
 /** @type {WeakMap<Uint8Array, Record<string, string>>} */
 const valueFields = new WeakMap();
@@ -164,8 +164,8 @@ export function textOfEntry(entry) {
  * @param {string} issuer
  * @param {Origin} origin
  */
-function contextOf(issuer, { tableID, positions, isMerged, context = "", created }) {
-  const suffix = created ? `~${created}` : "";
+function contextOf(issuer, { tableID, positions, isMerged, context = "", created, lastRead }) {
+  const suffix = (created ? `~${created}` : "") + (lastRead ? `.${lastRead}` : "");
   return `pending.${issuer}.${tableID}.${positions.join("-")}${isMerged ? "m" : ""}.${context}${suffix}`;
 }
 
@@ -176,12 +176,12 @@ function contextOf(issuer, { tableID, positions, isMerged, context = "", created
  * @returns {Seen}
  */
 export function seenOf(issuer, { context: text, value }) {
-  const [, from, tableID, positions, merged, context, created] = CONTEXT.exec(text) ?? [];
+  const [, from, tableID, positions, merged, context, created, lastRead] = CONTEXT.exec(text) ?? [];
   if (!from) throw new KvnodeError("bad_context", "the entry was not read from this store: read the key here, and pass that entry");
   // Only the database that had a pending write can tell what has become of it.
   if (positions && from !== issuer) throw new StaleContextError("stale_context", "the entry is from another device, or from deleted data: read the key again");
   const origin = { tableID: BigInt(tableID), positions: positions ? positions.split("-").map(Number) : [], isMerged: Boolean(merged) };
-  return { value, origin: { ...origin, context: narrow(context), created: Number(created ?? 0) } };
+  return { value, origin: { ...origin, context: narrow(context), created: Number(created ?? 0), lastRead } };
 }
 
 /**

@@ -271,6 +271,66 @@ func TestAllWhoseVotesARemovalDiscardsAreTold(t *testing.T) {
 	require.Len(t, m.told(n, "anna", "many"), len(cards))
 }
 
+const votedCardA = `{"id":"a","due":"Mon","votes":4,"text":"milk"},`
+
+// voteAround lets Carl vote before Ben reads the key "k", and Anna and Dan after that.
+func (m *colleagues) voteAround(n *kvnode.Node, read func()) {
+	m.form(n, "carl", "k")(`"votes":3`, `"votes":4`)
+	read()
+	m.form(n, "anna", "k")(`"votes":4`, `"votes":5`)
+	m.form(n, "dan", "k")(`"votes":5`, `"votes":6`)
+}
+
+func (m *colleagues) requireUnseenVotersTold(n *kvnode.Node) {
+	require.Len(m.t, m.told(n, "anna", "k"), 1)
+	require.Len(m.t, m.told(n, "dan", "k"), 1)
+	require.Empty(m.t, m.told(n, "carl", "k"))
+}
+
+func TestAFormThatHasSavedBeforeTellsExactlyTheVotersThatItHasNotSeen(t *testing.T) {
+	t.Parallel()
+	for name, o := range map[string]kv.TableOptions{
+		"without a history": {Handler: "json-merge"},
+		"of documents":      {Documents: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			m := newColleagues(t)
+			n := m.open(configWithDir(t, "a", t.TempDir()))
+			o.HandlerConfig = new(boardRules)
+			must(n.CreateTable(t.Context(), "boards", o))
+			must(n.Put(t.Context(), "boards", oneKey("k", twoLanes)))
+			var ben func(...string)
+			m.voteAround(n, func() { ben = m.form(n, "ben", "k") })
+			for _, lanes := range [][]string{{`"doing":[]`, `"doing":[1]`}, {`"done":[]`, `"done":[2]`}} {
+				ben(lanes...)
+				m.form(n, "root", "k")(`"text":"`, `"text":" `) // this replaces all versions, so their records are dropped
+			}
+			ben(votedCardA, "")
+			m.requireUnseenVotersTold(n)
+		})
+	}
+}
+
+func TestADevicesRemovalWithoutAContextTellsExactlyTheVotersThatItHasNotSeen(t *testing.T) {
+	t.Parallel()
+	m := newColleagues(t)
+	ctx, n := testContext(t), m.createWith(boardRules, twoLanes)
+	var d *shopDevice
+	m.voteAround(n, func() {
+		d = openDevice(t, n, kvnode.ReplicaConfig{FollowToken: m.users["ben"].token})
+		d.disconnect()
+	})
+	save := func(seen kv.Entry, old, text string) kv.Entry {
+		return must(d.Save(ctx, "boards", seen, bytes.Replace(seen.Value, []byte(old), []byte(text), 1)))
+	}
+	first := save(must(d.Get(ctx, "boards", "k")), `"votes":0`, `"votes":1`)
+	save(first, `"votes":1`, `"votes":2`) // this replaces the value of the waiting write, so no version will have the first
+	save(first, votedCardA, "")
+	require.NoError(t, d.deliverTo(n))
+	m.requireUnseenVotersTold(n)
+}
+
 func TestTheReportsOfAKeyExpireWithIt(t *testing.T) {
 	t.Parallel()
 	m := newColleagues(t)
@@ -293,7 +353,7 @@ func TestEachMoveOfARemovedCardIsReported(t *testing.T) {
 	m.form(n, "ben", "k")(cardA, "")
 	anna(cardA, "", `"doing":[`, `"doing":[`+card)
 	require.Equal(t, []string{`lost ["todo",{"id":"a"}]: anna moved to ["doing",{"id":"a"}] < ben removed`}, m.told(n, "anna", "k"))
-	require.NoError(t, n.DismissOverlapReports(m.t.Context(), kv.Person{User: "anna"}, must(n.OverlapReports(m.t.Context(), kv.Person{User: "anna"}))...))
+	m.dismissAll(n, "anna")
 	anna(card, "", `"done":[`, `"done":[`+card)
 	require.Equal(t, []string{`lost ["doing",{"id":"a"}]: anna moved to ["done",{"id":"a"}] < ben removed`}, m.told(n, "anna", "k"))
 }

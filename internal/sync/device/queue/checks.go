@@ -13,15 +13,32 @@ func (q *Queue) Checks(sent *push.Write) (checks push.Checks) {
 		checks.IsResent = true
 		return checks
 	}
+	if w := q.awaiting(sent); w != nil {
+		checks = q.ownChecks(w)
+	}
 	if earlier := q.kept.first(Key{sent.Table, sent.Key}); earlier != nil {
 		checks.After = earlier.kept.answer.Context
 	}
-	w := q.awaiting(sent)
-	if w == nil {
-		return checks
-	}
-	checks.IsRepeated, checks.Sources = w.attempts == earlierUnknown, q.sourcesOf(w)
 	return checks
+}
+
+// ownChecks returns the checks that do not depend on kept writes.
+func (q *Queue) ownChecks(w *write) push.Checks {
+	return push.Checks{IsRepeated: w.attempts == earlierUnknown, Sources: q.sourcesOf(w), Seen: q.seenBy(w)}
+}
+
+// seenBy returns the newest contexts of what has gone into the base of a write that is sent without one.
+func (q *Queue) seenBy(w *write) (contexts []string) {
+	if w.link != awaits {
+		return nil
+	}
+	deliveries := q.deliveriesIn(w)
+	for _, d := range deliveries[max(len(deliveries)-push.MaxSeen, 0):] {
+		if push.NamesVersions(d.Context) {
+			contexts = append(contexts, d.Context)
+		}
+	}
+	return contexts
 }
 
 // sourcesOf returns the keys of the cluster from which moves have brought a put's value. If a was moved to b and then to

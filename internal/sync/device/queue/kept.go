@@ -101,7 +101,7 @@ func (k *keptWrites) resent(sent *push.Write) *write {
 func (q *Queue) keep(c *Changes, w *write, sent *push.Write, answer push.Answer) {
 	kept := &write{Write: *sent, position: w.position, state: kv.PendingSent, isDated: sent.SendTime != 0, kept: &keeping{
 		answer: push.Delivery{Table: w.Table, TableID: cmp.Or(answer.TableID, w.TableID), Key: w.Key, Context: answer.Context},
-		checks: push.Checks{IsRepeated: w.attempts == earlierUnknown, Sources: q.sourcesOf(w)},
+		checks: q.ownChecks(w),
 	}}
 	kept.Mark = 0
 	q.kept.add(kept)

@@ -106,11 +106,11 @@ export function replace(records, now, old, { value, tableID }) {
   // A key has the siblings 10 and 12, and shows 10. A replacement of 999 by 10 must still replace the 12.
   const { endsConflict, created } = old;
   if (isEqual(value, old.base) && !endsConflict) return { ...originOfBase(records, old), created };
-  const { table, key, base, context, awaited, hasDiscardedBase, ttl, expires, keepsExpiry } = old;
-  const link = tableID === old.tableID ? { context, awaited } : { context: "", awaited: [] };
+  const { table, key, base, context, awaited, lastRead, hasDiscardedBase, ttl, expires, keepsExpiry } = old;
+  const link = tableID === old.tableID ? { context, awaited, lastRead } : { context: "", awaited: [] };
   const fields = { table, tableID, key, base, ...link, hasDiscardedBase, created, value, ttl, expires, keepsExpiry };
   const position = records.add(now, { ...fields, endsConflict, editTime: records.clusterTime(now) });
-  return { tableID, positions: [position], created };
+  return { tableID, positions: [position], created, lastRead: context || lastRead };
 }
 
 /**

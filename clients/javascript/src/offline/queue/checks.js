@@ -3,7 +3,8 @@
 import { toBase64 } from "../../encoding.js";
 import { creationOf } from "../feed-codec.js";
 import { idOf, keyBytes } from "../wire.js";
-import { contextToSend } from "./links.js";
+import { contextToSend, isRebased } from "./links.js";
+import { lastReadOf } from "./records.js";
 
 /** @import { Records } from "./records.js" */
 /** @import { Write } from "./types.js" */
@@ -29,9 +30,15 @@ export function keptChecksOf(records, write) {
   return `${kept.isRepeated ? " repeated" : ""} resent${kept.sources}`;
 }
 
-/** @type {(records: Records, write: Write) => string} */
+/**
+ * Returns the checks that say where a write's value comes from: other keys, and its author's last read.
+ * @type {(records: Records, write: Write) => string}
+ */
 export function sourcesText(records, write) {
-  return sourcesOf(records, write).slice(0, MAX_SOURCES).join("");
+  const namesVersion = write.context && !isRebased(write);
+  // A form that has created its key has read nothing, as the answer to that write says.
+  const seen = namesVersion ? undefined : lastReadOf(write) || write.awaited.at(-1)?.context;
+  return sourcesOf(records, write).slice(0, MAX_SOURCES).join("") + (seen ? ` seen=${seen}` : "");
 }
 
 /**

@@ -179,12 +179,12 @@ function forgetMerges(records, id) {
  */
 function moveInto(records, write, next) {
   const { position, firstPosition = position, device, number, isDated, sendTime } = write;
-  const { tableID, base, context, awaited, hasDiscardedBase, created, endsConflict } = write;
+  const { tableID, base, context, awaited, lastRead, hasDiscardedBase, created, endsConflict } = write;
   const id = idOf(write), writes = records.undeliveredOf(id);
   // The old number lets a node notice if a copied profile has delivered the write. But a key's numbers must rise.
   const isAdjacent = next === writes[writes.indexOf(write) + 1];
   const identity = isAdjacent ? { device, number, isDated, sendTime } : {};
-  const link = { tableID, base, context, awaited, hasDiscardedBase, created, endsConflict, parent: undefined };
+  const link = { tableID, base, context, awaited, lastRead, hasDiscardedBase, created, endsConflict, parent: undefined };
   const keepsExpiry = write.keepsExpiry && next.keepsExpiry;
   records.remove(write);
   const combined = records.update(next, { ...identity, ...link, firstPosition, keepsExpiry });

@@ -14,12 +14,15 @@
 // A save from any other write that was discarded or replaced is refused, since it would lose that write's edit.
 //
 // A write that awaits others is sent only to a node whose feed has confirmed them.
+//
+// A write without a context also says what its author has last read, so that whoever loses against it can be told. The
+// writes that it awaits may have been folded over newer entries since.
 
 import { KvnodeError, StaleContextError } from "../../errors.js";
 import { creationOf } from "../feed-codec.js";
 import { idOf, isEqual } from "../wire.js";
 import { hashOfValue, xxh3 } from "../xxh3.js";
-import { isUndelivered, positionsOf } from "./records.js";
+import { isUndelivered, lastReadOf, positionsOf } from "./records.js";
 
 /** @import { Bytes } from "../wire.js" */
 /** @import { Records } from "./records.js" */
@@ -43,9 +46,10 @@ export function successorOf(last, base, copy) {
     // The version that the node makes has another value than the write, so no later one may name it.
     const { position } = last;
     const awaited = [isUndelivered(last) ? { position } : { position, tableID, context }];
-    return { ...link, hasDiscardedBase: true, awaited };
+    return { ...link, hasDiscardedBase: true, awaited, lastRead: lastReadOf(last) };
   }
-  return last && isUndelivered(last) ? { ...link, parent: last.position } : { ...link, context };
+  if (last && isUndelivered(last)) return { ...link, parent: last.position, lastRead: lastReadOf(last) };
+  return { ...link, context };
 }
 
 /**
@@ -57,7 +61,7 @@ export function successorOf(last, base, copy) {
 export function branchOf(records, edit, { value: base, origin }) {
   const id = idOf(edit);
   /** @type {Link} */
-  const link = { tableID: origin.tableID, base, context: origin.context ?? "", awaited: [] };
+  const link = { tableID: origin.tableID, base, context: origin.context ?? "", awaited: [], lastRead: origin.lastRead };
   if (base) link.created = origin.created || creationOf(link.context);
   for (const position of origin.positions) {
     const pending = records.undeliveredOf(id).find((write) => positionsOf(write).includes(position));

@@ -6,7 +6,7 @@ import { SortedSet } from "../sorted-set.js";
 import { idOf } from "../wire.js";
 import { Groups } from "./groups.js";
 
-/** @import { Header, Kept, Seen, Time, Version, Write } from "./types.js" */
+/** @import { Header, Kept, Link, Seen, Time, Version, Write } from "./types.js" */
 
 /** What a write counts for besides its texts. */
 export const WRITE_OVERHEAD = 128;
@@ -221,7 +221,9 @@ export class Records {
   show(write, now) {
     const { tableID, merged, mergedFrom = [] } = write;
     const isMerged = merged !== undefined;
-    const origin = { tableID, positions: [...mergedFrom, ...positionsOf(write)], isMerged, created: write.created };
+    const positions = [...mergedFrom, ...positionsOf(write)];
+    const lastRead = isMerged ? write.mergedRead : lastReadOf(write);
+    const origin = { tableID, positions, isMerged, created: write.created, lastRead };
     if (this.hasExpired(write, now)) return { value: null, origin };
     return { value: isMerged ? merged : write.value, origin };
   }
@@ -408,6 +410,14 @@ export class Records {
 /** @param {Write} write */
 export function isUndelivered({ state }) {
   return state !== "delivered";
+}
+
+/**
+ * Returns a context that says which edits of others a write's value has, if that is known.
+ * @param {Link} link
+ */
+export function lastReadOf({ context, lastRead }) {
+  return context || lastRead;
 }
 
 /**

@@ -8,7 +8,13 @@
 /** @typedef {{ttl?: number, expires?: number}} Expiry A time to live starts when a node applies the write. */
 /**
  * Origin says where an entry was read: in the copy, or from the writes at some positions.
- * @typedef {{tableID: bigint, context?: string, positions: number[], isMerged?: boolean, created?: number}} Origin
+ * @typedef {object} Origin
+ * @property {bigint} tableID
+ * @property {string} [context]
+ * @property {number[]} positions
+ * @property {boolean} [isMerged]
+ * @property {number} [created]
+ * @property {string} [lastRead] As in Link, for an entry without a context.
  */
 /** @typedef {{value: Bytes, origin: Origin}} Seen */
 /** @typedef {Expiry & {tableID: bigint, value: Bytes, context: string, isUnresolved?: boolean}} Copy */
@@ -39,6 +45,7 @@
  *   the copy.
  * @property {boolean} [hasDiscardedBase]
  * @property {number} [created] The creation time of the base, if that is known; see creationOf.
+ * @property {string} [lastRead] For a write without a context, one that says which edits of others its base has.
  */
 /**
  * @typedef {object} WriteFields
@@ -52,6 +59,7 @@
  * @property {Bytes} [merged]
  * @property {number[]} [mergedFrom] The other writes whose edits `merged` has.
  * @property {string} [mergedOver] The context of the copy's entry whose edits `merged` has.
+ * @property {string} [mergedRead] Like lastRead, for `merged`.
  * @property {number} [begunAt] The wall clock's time of its first edit. A write without one is never folded.
  * @property {number} [backlog] How many writes of its key in a row, up to it, were begun behind an undelivered one.
  * @property {Write[]} [parts] The writes that were folded into it, as they were. The first has its position.
@@ -76,7 +84,7 @@
  * @property {boolean} keepsExpiry
  * @property {{tableID: bigint, context: string}} answer That of its delivery.
  * @property {boolean} isRepeated The cluster may have an attempt at it, even if it calls that lost.
- * @property {string} sources The checks of a move.
+ * @property {string} sources The result of sourcesText.
  */
 /** @typedef {Omit<Pushed, "mark"> & KeptFields} Kept A delivered write as it was sent; see kept.js. */
 /**

@@ -7,7 +7,7 @@ import { combineRefused, isCorrectable, isEditOfMerge, shownWrite } from "./corr
 import { shownToTypists } from "./joins.js";
 import { branchOf, MAX_MERGED_FROM, originOfBase, successorOf } from "./links.js";
 import { canShareTime } from "./places.js";
-import { isUndelivered, storedSizeOf } from "./records.js";
+import { isUndelivered, lastReadOf, storedSizeOf } from "./records.js";
 
 /** @import { Bytes } from "../wire.js" */
 /** @import { Records } from "./records.js" */
@@ -49,7 +49,7 @@ export class Writer {
    */
   write(now, edit) {
     const change = this.#changeOf(now, edit);
-    return { created: change.link.created, ...this.#apply(now, change) };
+    return { created: change.link.created, lastRead: lastReadOf(change.link), ...this.#apply(now, change) };
   }
 
   /**
@@ -171,10 +171,10 @@ export class Writer {
    */
   #sourcesOf(now, { edit, last, link, merged }) {
     if (merged === undefined) return { mergedFrom: [] };
-    if (!last) return { mergedFrom: [], mergedOver: edit.copy.context };
-    const shownFrom = this.#records.show(last, now).origin.positions;
-    const mergedFrom = shownFrom.filter((earlier) => earlier !== link.parent).slice(-MAX_MERGED_FROM);
-    return { mergedFrom, mergedOver: last.mergedOver };
+    if (!last) return { mergedFrom: [], mergedOver: edit.copy.context, mergedRead: edit.copy.context };
+    const shown = this.#records.show(last, now).origin;
+    const mergedFrom = shown.positions.filter((earlier) => earlier !== link.parent).slice(-MAX_MERGED_FROM);
+    return { mergedFrom, mergedOver: last.mergedOver, mergedRead: shown.lastRead };
   }
 
   /**
