@@ -184,10 +184,10 @@ function moveInto(records, write, next) {
   // The old number lets a node notice if a copied profile has delivered the write. But a key's numbers must rise.
   const isAdjacent = next === writes[writes.indexOf(write) + 1];
   const identity = isAdjacent ? { device, number, isDated, sendTime } : {};
-  const link = { tableID, base, context, awaited, lastRead, hasDiscardedBase, created, endsConflict, parent: undefined };
+  const link = { tableID, base, context, awaited, lastRead, hasDiscardedBase, created, parent: undefined };
   const keepsExpiry = write.keepsExpiry && next.keepsExpiry;
   records.remove(write);
-  const combined = records.update(next, { ...identity, ...link, firstPosition, keepsExpiry });
+  const combined = records.update(next, { ...identity, ...link, endsConflict, firstPosition, keepsExpiry });
   for (const other of records.undeliveredOf(id)) redirect(records, other, position, next.position);
   return combined;
 }
