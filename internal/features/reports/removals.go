@@ -20,6 +20,36 @@ func (r *Report) isLossToRemoval() bool {
 	return r != nil && r.Outcome == kv.OverlapLost && r.Winner.IsRemoved && !r.IsCut
 }
 
+// loss identifies the edits that a report of a loss against a removal covers, by the times of that and of the first edit.
+type loss struct {
+	Removal int64 `cbor:"1,keyasint"`
+	Since   int64 `cbor:"2,keyasint"`
+}
+
+// loss returns the zero loss for any other report.
+func (r *Report) loss() loss {
+	if !r.isLossToRemoval() {
+		return loss{}
+	}
+	return loss{Removal: r.Winner.Time, Since: r.Since}
+}
+
+// separateUnreadLocked keeps a report that a dismissal does not cover. During a network split, this member has found the
+// loss of Anna's phone, and she has dismissed the later one of her laptop at another.
+func (s *Store) separateUnreadLocked(r *Row) {
+	if r.SeenLoss == (loss{}) {
+		return
+	}
+	kept, _ := s.findLocked(r.Person, r.ID)
+	if !kept.Report.isLossToRemoval() || kept.Report.IsSeparate || kept.Order >= r.Seen {
+		return
+	}
+	unread := kept.Report.loss()
+	if unread.Removal == r.SeenLoss.Removal && unread != r.SeenLoss && !kept.Report.isRepetitionOf(r) {
+		s.addLocked(kept.separated())
+	}
+}
+
 // separateLossesLocked prepares for joining a loss against a removal with the row of its place, and returns what to join.
 func (s *Store) separateLossesLocked(r Row) Row {
 	marker := Row{Person: r.Person, ID: hashOf(r.ID, strconv.FormatInt(r.Order, 10)), Found: r.Found, Order: r.Order, Seen: r.Order}

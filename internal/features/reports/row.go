@@ -38,6 +38,8 @@ type Row struct {
 	Seen  int64 `cbor:"5,keyasint,omitempty"`
 	// SeenDigest is the digest of the report that was dismissed.
 	SeenDigest uint64 `cbor:"6,keyasint,omitempty"`
+	// SeenLoss is zero unless that report was of a loss against a removal.
+	SeenLoss loss `cbor:"8,keyasint,omitzero"`
 	// Report is nil once it is dismissed.
 	Report *Report `cbor:"7,keyasint,omitempty"`
 }
@@ -226,7 +228,7 @@ func join(kept, other Row) Row {
 	if cmp.Or(cmp.Compare(other.Seen, kept.Seen), cmp.Compare(other.SeenDigest, kept.SeenDigest)) > 0 {
 		seen = other
 	}
-	out.Seen, out.SeenDigest = seen.Seen, seen.SeenDigest
+	out.Seen, out.SeenDigest, out.SeenLoss = seen.Seen, seen.SeenDigest, seen.SeenLoss
 	// A save that was sent to both sides of a network split has two times. It may be dismissed under the earlier one.
 	if out.Report == nil || out.Order <= out.Seen || out.Report.Digest == out.SeenDigest {
 		out.Report = nil

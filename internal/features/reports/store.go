@@ -114,6 +114,7 @@ func (s *Store) addLocked(r Row) {
 	if r.Report.isLossToRemoval() && !r.Report.IsSeparate {
 		r = s.separateLossesLocked(r)
 	}
+	s.separateUnreadLocked(&r)
 	kept, exists := s.findLocked(r.Person, r.ID)
 	if !exists {
 		kept.Row = r
@@ -249,7 +250,7 @@ func (s *Store) Dismiss(p kv.Person, id string, order int64, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if kept, _ := s.findLocked(seen.Person, id); kept.Order == order && kept.Report != nil {
-		seen.SeenDigest = kept.Report.Digest
+		seen.SeenDigest, seen.SeenLoss = kept.Report.Digest, kept.Report.loss()
 	}
 	s.addLocked(seen)
 	s.shrinkLocked()

@@ -99,6 +99,29 @@ func TestAnEarlierEditOfAnotherDeviceIsShownOnceAfterADismissal(t *testing.T) {
 	}
 }
 
+func TestADismissalAtAnotherMemberCoversOnlyTheEditsOfItsReport(t *testing.T) {
+	t.Parallel()
+	first := lostToRemoval("0", "1", 10)
+	for _, c := range []struct {
+		dismissed []reports.Row
+		shown     []string
+	}{
+		{[]reports.Row{lostToRemoval("0", "2", 20)}, []string{"k lost: anna 1 < ben null"}},
+		{[]reports.Row{first, lostToRemoval("0", "2", 20)}, nil},
+		{[]reports.Row{first, lostToRemoval("1", "2", 20)}, nil},
+	} {
+		a, b := &member{number: 0, store: reports.Open(reports.Config{})}, &member{number: 1, store: reports.Open(reports.Config{})}
+		a.store.Add(first)
+		b.store.Add(c.dismissed...)
+		dismissAll(b.store, "anna")
+		for round := range int64(5) {
+			exchange([]*member{a, b}, time.Unix(100*round+100, 0), 0, rand.New(rand.NewPCG(1, 1)))
+		}
+		require.Equal(t, c.shown, shownTo(a.store, "anna"))
+		require.Equal(t, c.shown, shownTo(b.store, "anna"))
+	}
+}
+
 func TestEachDeviceHasOneReportOfItsEditsInWhateverOrderTheyArrive(t *testing.T) {
 	t.Parallel()
 	var phone []reports.Row
