@@ -9,6 +9,8 @@ import { Player } from "./player.js";
 const internal = (name) => import(new URL(name, import.meta.resolve("kvnode/offline")));
 const feed = await internal("feed-codec.js");
 const { BLOCKED, decodeAnswers, DELIVERED, encodePush, LATER } = await internal("push-codec.js");
+const { creationOfEntry, entryOf, seenOf } = await internal("entries.js");
+const { Queue } = await internal("queue/queue.js");
 const { Reader } = await internal("wire.js");
 
 const bytes = (text, encoding) => new Uint8Array(Buffer.from(text, encoding));
@@ -160,4 +162,21 @@ test("a full queue combines edits of different fields", () => {
   player.put("tea", '{"price":2,"note":"a"}');
   player.put("tea", '{"price":2,"note":"b"}');
   assert.equal(player.list(), 'tea {"price":2,"note":"b"} waiting');
+});
+
+test("a pending entry keeps its context while its write is delivered, and has its creation time and last read", () => {
+  const CREATED = 1_799_000_000_000, now = { wall: 1_000_000, elapsed: 0 }, token = Buffer.alloc(30);
+  token.set([4], 0);
+  token.set([0x80], 9);
+  token.writeUIntBE(CREATED, 10, 6);
+  const copy = { tableID: 1n, value: bytes("{}"), context: token.toString("base64url") };
+  const queue = new Queue(1 << 20, () => "device"), step = { queue, now, meta: { issuer: "i" } };
+  queue.write(now, { table: "notes", key: "k", value: bytes("[]"), copy, keepsExpiry: true });
+  const entry = entryOf(step, "notes", "k", undefined);
+  assert.equal(creationOfEntry({ context: `pending.i.1..${copy.context}` }), CREATED);
+  assert.deepEqual([creationOfEntry(entry), seenOf("i", entry).origin.lastRead], [CREATED, copy.context]);
+
+  const [sent] = queue.pushes.next(now, { isLarge: false, limit: 1, copies: new Map() });
+  queue.pushes.answer(now, sent, { outcome: DELIVERED, context: `${copy.context}AAAA` });
+  assert.equal(entryOf(step, "notes", "k", undefined).context, entry.context);
 });

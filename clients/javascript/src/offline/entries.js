@@ -22,7 +22,7 @@ import { idOf, isASCII, keyBytes } from "./wire.js";
  * @property {boolean} [isTyped] The rules of queue/joins.js apply.
  */
 
-const CONTEXT = /^pending\.(\w+)\.(\d+)\.([\d-]*)(m?)\.([\w-]*)(?:~(\d+))?(?:\.([\w-]+))?$/;
+const CONTEXT = /^pending\.(\w+)\.(\d+)\.([\d-]*)(m?)\.(?<context>[\w-]*)(?:~(?<created>\d+))?(?:\.([\w-]+))?$/;
 const MIN_REMEMBERED_BYTES = 1024;
 /** @type {WeakMap<Uint8Array, Record<string, string>>} */
 const valueFields = new WeakMap();
@@ -189,7 +189,7 @@ export function seenOf(issuer, { context: text, value }) {
  * @param {Entry} entry
  */
 export function creationOfEntry(entry) {
-  const [context = "", created] = CONTEXT.exec(entry.context)?.slice(-2) ?? [];
+  const { context = "", created } = CONTEXT.exec(entry.context)?.groups ?? {};
   return created ? Number(created) : creationOf(context);
 }
 

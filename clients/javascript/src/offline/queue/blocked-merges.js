@@ -6,11 +6,10 @@
 // the same change with the merge as its value, which corrections.js can combine with the edit. Its new base is the
 // merge without its change. That is the copy, unless that has changed again, or the office has changed the seats too.
 
-import { creationOf } from "../feed-codec.js";
 import { idOf, isEqual } from "../wire.js";
 import { canJoin, combineRefused, isCorrectable, isEditOfMerge, shownWrites } from "./corrections.js";
 import { hasSameHistory } from "./folds.js";
-import { awaitedCopy, MAX_MERGED_FROM } from "./links.js";
+import { awaitedCopy, linkToCopy, MAX_MERGED_FROM } from "./links.js";
 import { awaitsMove } from "./moves.js";
 import { isEditOfSecond } from "./places.js";
 import { MAX_VALUE_BYTES } from "./records.js";
@@ -59,11 +58,6 @@ export function withBaseOf(records, write, replacement, copy) {
   const { value, merged, mergedOver } = shownWrites(records, idOf(write)).at(-1) ?? write;
   const isOfMerge = merged && mergedOver === copy.context && isEditOfSecond(value, merged, replacement);
   return isOfMerge ? { ...write, ...linkToCopy(copy) } : write;
-}
-
-/** @param {Copy} copy */
-function linkToCopy({ value, context }) {
-  return { base: value, context, awaited: [], hasDiscardedBase: false, created: creationOf(context) };
 }
 
 /**
@@ -166,7 +160,7 @@ function correct(records, refused, copy, merge) {
  * @param {Merge} merge
  * @returns {Partial<Link> | undefined}
  */
-function restatedLink({ base, value }, { base: seen, awaited }, copy, merge) {
+function restatedLink({ base, value }, { base: seen, awaited, lastRead }, copy, merge) {
   if (!base || !value || !seen) return undefined;
   const { context } = copy, current = merge(copy.value, { base, value });
   const isCurrent = current !== undefined && isEqual(current.value, seen);
@@ -176,5 +170,5 @@ function restatedLink({ base, value }, { base: seen, awaited }, copy, merge) {
   const isUndone = undone && isEqual(mergeAll(undone, [{ base, value }], merge) ?? null, seen);
   if (!isUndone) return isCurrent ? linkToCopy(copy) : undefined;
   const copies = awaited.filter(({ position }) => position === 0);
-  return { base: undone, context: "", awaited: [awaitedCopy(copy.tableID, context), ...copies] };
+  return { base: undone, context: "", awaited: [awaitedCopy(copy.tableID, context), ...copies], lastRead };
 }

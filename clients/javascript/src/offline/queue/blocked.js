@@ -110,7 +110,7 @@ export function replace(records, now, old, { value, tableID }) {
   const link = tableID === old.tableID ? { context, awaited, lastRead } : { context: "", awaited: [] };
   const fields = { table, tableID, key, base, ...link, hasDiscardedBase, created, value, ttl, expires, keepsExpiry };
   const position = records.add(now, { ...fields, endsConflict, editTime: records.clusterTime(now) });
-  return { tableID, positions: [position], created, lastRead: context || lastRead };
+  return { tableID, positions: [position], created, lastRead };
 }
 
 /**

@@ -4,7 +4,6 @@ import { toBase64 } from "../../encoding.js";
 import { creationOf } from "../feed-codec.js";
 import { idOf, keyBytes } from "../wire.js";
 import { contextToSend, isRebased } from "./links.js";
-import { lastReadOf } from "./records.js";
 
 /** @import { Records } from "./records.js" */
 /** @import { Write } from "./types.js" */
@@ -37,7 +36,7 @@ export function keptChecksOf(records, write) {
 export function sourcesText(records, write) {
   const namesVersion = write.context && !isRebased(write);
   // A form that has created its key has read nothing, as the answer to that write says.
-  const seen = namesVersion ? undefined : lastReadOf(write) || write.awaited.at(-1)?.context;
+  const seen = namesVersion ? undefined : write.lastRead || write.awaited.at(-1)?.context;
   return sourcesOf(records, write).slice(0, MAX_SOURCES).join("") + (seen ? ` seen=${seen}` : "");
 }
 

@@ -131,7 +131,8 @@ export class Folds {
    */
   #combine(parts, { value: base, context }, value) {
     const records = this.#records, [first, ...others] = parts;
-    const fields = { value, base, context, awaited: [], merged: undefined, mergedFrom: [], mergedOver: undefined };
+    const link = { base, context, awaited: [], lastRead: context };
+    const fields = { value, ...link, merged: undefined, mergedFrom: [], mergedOver: undefined };
     if (value.length > MAX_VALUE_BYTES || !records.hasRoom(sizeOf({ ...first, ...fields }))) return;
     for (const write of others) records.remove(write);
     const editTime = Math.max(...parts.map((write) => write.editTime));

@@ -15,6 +15,7 @@ import { creationOf } from "../feed-codec.js";
 import { idOf, isEqual } from "../wire.js";
 import { canJoin, isCorrectable, shownWrite } from "./corrections.js";
 import { applyAll, contextsOf, hasSameHistory, versionsIn } from "./folds.js";
+import { linkToCopy } from "./links.js";
 import { MAX_VALUE_BYTES, storedSizeOf } from "./records.js";
 
 /** @import { Delivery } from "../feed-codec.js" */
@@ -156,12 +157,11 @@ function fitsCopy(writes, copy) {
  * @param {Copy} copy
  * @param {Apply} apply
  */
-function joinOverCopy(writes, { value: base, context }, apply) {
-  const result = base && applyAll(base, writes, apply);
+function joinOverCopy(writes, copy, apply) {
+  const result = copy.value && applyAll(copy.value, writes, apply);
   if (!result) return undefined;
-  const link = { base, context, awaited: [], hasDiscardedBase: false, created: creationOf(context) };
   const shown = { merged: undefined, mergedFrom: [], mergedOver: undefined };
-  return { overlaps: result.overlaps, fields: { value: result.value, ...link, ...shown } };
+  return { overlaps: result.overlaps, fields: { value: result.value, ...linkToCopy(copy), ...shown } };
 }
 
 /**

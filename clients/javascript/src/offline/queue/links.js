@@ -22,7 +22,7 @@ import { KvnodeError, StaleContextError } from "../../errors.js";
 import { creationOf } from "../feed-codec.js";
 import { idOf, isEqual } from "../wire.js";
 import { hashOfValue, xxh3 } from "../xxh3.js";
-import { isUndelivered, lastReadOf, positionsOf } from "./records.js";
+import { isUndelivered, positionsOf } from "./records.js";
 
 /** @import { Bytes } from "../wire.js" */
 /** @import { Records } from "./records.js" */
@@ -41,15 +41,24 @@ const REBASE_CONTEXT = "(rebase)";
 export function successorOf(last, base, copy) {
   const { tableID, context } = last ?? copy;
   const created = last ? last.created : creationOf(context);
-  const link = { tableID, base, context: "", awaited: [], created: base ? created : 0 };
+  const lastRead = last ? last.lastRead : context;
+  const link = { tableID, base, context: "", awaited: [], created: base ? created : 0, lastRead };
   if (last && isRebased(last)) {
     // The version that the node makes has another value than the write, so no later one may name it.
     const { position } = last;
     const awaited = [isUndelivered(last) ? { position } : { position, tableID, context }];
-    return { ...link, hasDiscardedBase: true, awaited, lastRead: lastReadOf(last) };
+    return { ...link, hasDiscardedBase: true, awaited };
   }
-  if (last && isUndelivered(last)) return { ...link, parent: last.position, lastRead: lastReadOf(last) };
-  return { ...link, context };
+  return last && isUndelivered(last) ? { ...link, parent: last.position } : { ...link, context };
+}
+
+/**
+ * Returns the link of a write that becomes an edit of the copy.
+ * @param {Copy} copy
+ */
+export function linkToCopy({ value, context }) {
+  const created = creationOf(context);
+  return { base: value, context, awaited: [], hasDiscardedBase: false, created, lastRead: context };
 }
 
 /**
@@ -60,8 +69,9 @@ export function successorOf(last, base, copy) {
  */
 export function branchOf(records, edit, { value: base, origin }) {
   const id = idOf(edit);
+  const { tableID, context = "" } = origin;
   /** @type {Link} */
-  const link = { tableID: origin.tableID, base, context: origin.context ?? "", awaited: [], lastRead: origin.lastRead };
+  const link = { tableID, base, context, awaited: [], lastRead: context || origin.lastRead };
   if (base) link.created = origin.created || creationOf(link.context);
   for (const position of origin.positions) {
     const pending = records.undeliveredOf(id).find((write) => positionsOf(write).includes(position));

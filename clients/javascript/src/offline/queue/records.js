@@ -6,7 +6,7 @@ import { SortedSet } from "../sorted-set.js";
 import { idOf } from "../wire.js";
 import { Groups } from "./groups.js";
 
-/** @import { Header, Kept, Link, Seen, Time, Version, Write } from "./types.js" */
+/** @import { Header, Kept, Seen, Time, Version, Write } from "./types.js" */
 
 /** What a write counts for besides its texts. */
 export const WRITE_OVERHEAD = 128;
@@ -222,7 +222,7 @@ export class Records {
     const { tableID, merged, mergedFrom = [] } = write;
     const isMerged = merged !== undefined;
     const positions = [...mergedFrom, ...positionsOf(write)];
-    const lastRead = isMerged ? write.mergedRead : lastReadOf(write);
+    const lastRead = isMerged ? write.mergedRead : write.lastRead;
     const origin = { tableID, positions, isMerged, created: write.created, lastRead };
     if (this.hasExpired(write, now)) return { value: null, origin };
     return { value: isMerged ? merged : write.value, origin };
@@ -410,14 +410,6 @@ export class Records {
 /** @param {Write} write */
 export function isUndelivered({ state }) {
   return state !== "delivered";
-}
-
-/**
- * Returns a context that says which edits of others a write's value has, if that is known.
- * @param {Link} link
- */
-export function lastReadOf({ context, lastRead }) {
-  return context || lastRead;
 }
 
 /**

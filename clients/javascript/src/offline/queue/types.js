@@ -45,7 +45,7 @@
  *   the copy.
  * @property {boolean} [hasDiscardedBase]
  * @property {number} [created] The creation time of the base, if that is known; see creationOf.
- * @property {string} [lastRead] For a write without a context, one that says which edits of others its base has.
+ * @property {string} [lastRead] The context of the copy's last entry that has gone into the base.
  */
 /**
  * @typedef {object} WriteFields

@@ -7,7 +7,7 @@ import { combineRefused, isCorrectable, isEditOfMerge, shownWrite } from "./corr
 import { shownToTypists } from "./joins.js";
 import { branchOf, MAX_MERGED_FROM, originOfBase, successorOf } from "./links.js";
 import { canShareTime } from "./places.js";
-import { isUndelivered, lastReadOf, storedSizeOf } from "./records.js";
+import { isUndelivered, storedSizeOf } from "./records.js";
 
 /** @import { Bytes } from "../wire.js" */
 /** @import { Records } from "./records.js" */
@@ -49,7 +49,7 @@ export class Writer {
    */
   write(now, edit) {
     const change = this.#changeOf(now, edit);
-    return { created: change.link.created, lastRead: lastReadOf(change.link), ...this.#apply(now, change) };
+    return { created: change.link.created, lastRead: change.link.lastRead, ...this.#apply(now, change) };
   }
 
   /**
