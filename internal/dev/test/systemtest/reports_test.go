@@ -312,23 +312,48 @@ func TestAFormThatHasSavedBeforeTellsExactlyTheVotersThatItHasNotSeen(t *testing
 	}
 }
 
+func (d *shopDevice) saveBoard(seen kv.Entry, old, text string) kv.Entry {
+	require.Contains(d.t, string(seen.Value), old)
+	return must(d.Save(d.t.Context(), "boards", seen, bytes.Replace(seen.Value, []byte(old), []byte(text), 1)))
+}
+
 func TestADevicesRemovalWithoutAContextTellsExactlyTheVotersThatItHasNotSeen(t *testing.T) {
 	t.Parallel()
-	m := newColleagues(t)
-	ctx, n := testContext(t), m.createWith(boardRules, twoLanes)
-	var d *shopDevice
-	m.voteAround(n, func() {
-		d = openDevice(t, n, kvnode.ReplicaConfig{FollowToken: m.users["ben"].token})
-		d.disconnect()
-	})
-	save := func(seen kv.Entry, old, text string) kv.Entry {
-		return must(d.Save(ctx, "boards", seen, bytes.Replace(seen.Value, []byte(old), []byte(text), 1)))
+	for name, openForm := range map[string]func(d *shopDevice, read kv.Entry) kv.Entry{
+		"a value that was replaced": func(d *shopDevice, read kv.Entry) kv.Entry {
+			first := d.saveBoard(read, `"votes":0`, `"votes":1`)
+			d.saveBoard(first, `"votes":1`, `"votes":2`)
+			return first
+		},
+		"a merge of two saves": func(d *shopDevice, read kv.Entry) kv.Entry {
+			d.saveBoard(read, `"doing":[]`, `"doing":[1]`)
+			d.saveBoard(read, `"done":[]`, `"done":[2]`)
+			return must(d.Get(t.Context(), "boards", "k"))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			m := newColleagues(t)
+			n := m.createWith(boardRules, twoLanes)
+			var d *shopDevice
+			var form, fresh kv.Entry
+			m.voteAround(n, func() {
+				d = openDevice(t, n, kvnode.ReplicaConfig{FollowToken: m.users["ben"].token})
+				d.disconnect()
+				form = openForm(d, must(d.Get(t.Context(), "boards", "k")))
+				require.NoError(t, d.deliverTo(n))
+			})
+			await(t, func() bool {
+				fresh = must(d.Get(t.Context(), "boards", "k"))
+				return bytes.Contains(fresh.Value, []byte(`"votes":6`))
+			})
+			d.saveBoard(fresh, `"text":""`, `"text":"another form"`)
+			require.NoError(t, d.deliverTo(n))
+			d.saveBoard(form, votedCardA, "")
+			require.NoError(t, d.deliverTo(n))
+			m.requireUnseenVotersTold(n)
+		})
 	}
-	first := save(must(d.Get(ctx, "boards", "k")), `"votes":0`, `"votes":1`)
-	save(first, `"votes":1`, `"votes":2`) // this replaces the value of the waiting write, so no version will have the first
-	save(first, votedCardA, "")
-	require.NoError(t, d.deliverTo(n))
-	m.requireUnseenVotersTold(n)
 }
 
 func TestTheReportsOfAKeyExpireWithIt(t *testing.T) {

@@ -3,6 +3,7 @@ package queue
 import (
 	"slices"
 
+	"github.com/kvnode/kvnode/internal/base/ordered"
 	"github.com/kvnode/kvnode/internal/model/push"
 )
 
@@ -29,16 +30,21 @@ func (q *Queue) ownChecks(w *write) push.Checks {
 
 // seenBy returns the newest contexts of what has gone into the base of a write that is sent without one.
 func (q *Queue) seenBy(w *write) (contexts []string) {
-	if w.link != awaits {
+	if w.link != awaits || !push.NamesVersions(w.Context) {
 		return nil
 	}
-	deliveries := q.deliveriesIn(w)
-	for _, d := range deliveries[max(len(deliveries)-push.MaxSeen, 0):] {
-		if push.NamesVersions(d.Context) {
-			contexts = append(contexts, d.Context)
-		}
+	if w.awaitsFrom != 0 {
+		// The merge ends with the write that has shown it. Another form may have saved from a newer entry since.
+		key, last := digestOf(w.key(), nil, false), q.versions.positionOf(w.key(), w.Context)
+		ordered.WalkMap(q.versions.Map, ordered.Range[Position]{From: w.awaitsFrom}, func(position Position, v version) bool {
+			if position < last && v.key == key && v.tableID == w.TableID && push.NamesVersions(v.context) {
+				contexts = append(contexts, v.context)
+			}
+			return position < last
+		})
 	}
-	return contexts
+	contexts = append(contexts, w.Context)
+	return contexts[max(len(contexts)-push.MaxSeen, 0):]
 }
 
 // sourcesOf returns the keys of the cluster from which moves have brought a put's value. If a was moved to b and then to
