@@ -173,9 +173,7 @@ func (e *Engine) pushOne(ctx context.Context, t *table, user string, w *push.Wri
 	if err != nil {
 		return pushResult{}, err
 	}
-	if len(checks.Seen) > 0 {
-		ws[0].Edit.LastRead = e.shared.lastReadOfAll(t, w.Key, checks.Seen)
-	}
+	e.shared.completeLastRead(t, ws[0].Edit, w, checks)
 	lastRead := ws[0].Edit.LastRead
 	ws[0].SetDelivery(e.shared.deliveryOf(t, w, sentContext, checks))
 	wrongBase := cmp.Or(e.shared.checkFollowsKept(t, w.Key, checks), checkPushedBase(t, &ws[0], w), e.runChecks(ctx, t, w, checks),

@@ -181,13 +181,20 @@ func (sh *sharedState) usePushedContext(t *table, w *replica.Write, pushed *push
 		w.Edit.PutsBack = takesDeleteBack(t, pushed)
 	}
 	sh.useReadInfo(t, w, &seen)
-	if isContextDropped := w.Edit.LastRead == "" && err == nil; isContextDropped {
-		w.Edit.LastRead = sh.lastReadOf(t, &read)
+}
+
+// completeLastRead says what a device has seen if its write has no context, or one that cannot be used for the merge.
+func (sh *sharedState) completeLastRead(t *table, e *merge.Edit, pushed *push.Write, checks push.Checks) {
+	switch {
+	case !t.writesStamps():
+	case len(checks.Seen) > 0:
+		e.LastRead = sh.lastReadOfAll(t, pushed.Key, checks.Seen...)
+	case e.LastRead == "":
+		e.LastRead = sh.lastReadOfAll(t, pushed.Key, pushed.Context)
 	}
 }
 
-// lastReadOfAll returns what a device has seen, given the contexts of push.Checks.Seen.
-func (sh *sharedState) lastReadOfAll(t *table, key string, contexts []string) merge.LastRead {
+func (sh *sharedState) lastReadOfAll(t *table, key string, contexts ...string) merge.LastRead {
 	reads := make([]merge.LastRead, len(contexts))
 	for i, context := range contexts {
 		if seen, err := sh.readEdited(t, key, context); err == nil {

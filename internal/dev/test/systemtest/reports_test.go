@@ -378,7 +378,7 @@ func TestEachMoveOfARemovedCardIsReported(t *testing.T) {
 	m.form(n, "ben", "k")(cardA, "")
 	anna(cardA, "", `"doing":[`, `"doing":[`+card)
 	require.Equal(t, []string{`lost ["todo",{"id":"a"}]: anna moved to ["doing",{"id":"a"}] < ben removed`}, m.told(n, "anna", "k"))
-	m.dismissAll(n, "anna")
+	m.dismissAllOfAnna(n)
 	anna(card, "", `"done":[`, `"done":[`+card)
 	require.Equal(t, []string{`lost ["doing",{"id":"a"}]: anna moved to ["done",{"id":"a"}] < ben removed`}, m.told(n, "anna", "k"))
 }
@@ -422,7 +422,7 @@ func TestARemovalIsReportedAlthoughAPartOfTheChangeHasLostBefore(t *testing.T) {
 			}
 			bensForm(c.ofBen...)
 			require.Contains(t, strings.Join(m.told(n, "anna", "k"), ""), c.lostBefore)
-			m.dismissAll(n, "anna")
+			m.dismissAllOfAnna(n)
 
 			carlsForm(c.ofCarl...)
 			told := m.told(n, "anna", "k")
@@ -440,8 +440,8 @@ func (m *colleagues) createWith(rules, value string) *kvnode.Node {
 	return n
 }
 
-func (m *colleagues) dismissAll(n *kvnode.Node, user string) {
-	of := kv.Person{User: user}
+func (m *colleagues) dismissAllOfAnna(n *kvnode.Node) {
+	of := kv.Person{User: "anna"}
 	require.NoError(m.t, n.DismissOverlapReports(m.t.Context(), of, must(n.OverlapReports(m.t.Context(), of))...))
 }
 
@@ -466,7 +466,7 @@ func TestEachLossOfOneSaveIsReported(t *testing.T) {
 			m.form(n, "anna", "k")(c.ofAnna...)
 			bensForm(c.ofBen...)
 			require.Len(t, m.told(n, "anna", "k"), 1)
-			m.dismissAll(n, "anna")
+			m.dismissAllOfAnna(n)
 			carlsForm(c.ofCarl...)
 			require.Contains(t, strings.Join(m.told(n, "anna", "k"), ""), "< carl")
 		})
@@ -498,7 +498,7 @@ func TestEachOfTwoFormsIsToldOfItsLossAgainstOneRemoval(t *testing.T) {
 	told := strings.Join(m.told(n, "anna", "k"), "\n")
 	require.Contains(t, told, "oat milk")
 	require.Contains(t, told, `"votes":4`)
-	m.dismissAll(n, "anna")
+	m.dismissAllOfAnna(n)
 	m.form(n, "carl", "k")(`"votes":0`, `"votes":1`)
 	require.Empty(t, m.told(n, "anna", "k"))
 }
