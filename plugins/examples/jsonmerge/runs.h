@@ -34,6 +34,10 @@ struct runs {
 	uint32_t len, capacity;
 };
 
+// An empty list may have a null pointer, to which C does not allow adding even zero.
+static inline struct run *run_at(struct runs list, uint32_t index) { return index ? list.at + index : list.at; }
+static inline struct run *end_of_runs(struct runs list) { return run_at(list, list.len); }
+
 static inline uint64_t author_of(const struct run *r) { return r->id >> COUNTER_BITS; }
 static inline uint32_t counter_of(const struct run *r) { return r->id & ((1u << COUNTER_BITS) - 1); }
 static inline bool is_anonymous(const struct run *r) { return author_of(r) & ANONYMOUS; }
@@ -63,6 +67,7 @@ static inline uint32_t hash_step(uint32_t hash, uint32_t word) {
 }
 
 static uint32_t hash_text(uint32_t hash, struct span text) {
+	if (text.len == 0) return hash;
 	const uint8_t *p = text.at, *end = p + text.len;
 	spend(7ull * text.len);
 #pragma clang loop unroll_count(4)

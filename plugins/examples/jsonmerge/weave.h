@@ -48,7 +48,7 @@ static uint64_t *list_cuts(uint32_t *count) {
 	uint64_t *cuts = temporary(16ull * most);
 	if (!cuts || !spend((uint64_t)FUEL_PER_RUN * most / 2)) return 0;
 	for (const struct runs *v = weaver.version; v <= &weaver.version[BASE]; v++) {
-		for (const struct run *r = v->at; r < v->at + v->len; r++) {
+		for (const struct run *r = v->at; r < end_of_runs(*v); r++) {
 			cuts[len++] = r->id;
 			cuts[len++] = r->id + r->text.len;
 		}
@@ -92,7 +92,7 @@ static __attribute__((noinline)) bool split_into_slots(void) {
 	for (uint32_t i = 0; i <= count; i++) weaver.slots[i] = (struct slot){.run = {NONE, NONE, NONE}};
 	for (enum side side = OLDER; side <= BASE; side++) {
 		struct runs whole = weaver.version[side], split = {0};
-		for (const struct run *r = whole.at; r < whole.at + whole.len; r++) {
+		for (const struct run *r = whole.at; r < end_of_runs(whole); r++) {
 			for (uint32_t k = index_of_cut(cuts, count, r->id); cuts[k] < r->id + r->text.len; k++) {
 				struct run part = slice_run(*r, (uint32_t)(cuts[k] - r->id), (uint32_t)(cuts[k + 1] - cuts[k]));
 				part.slot = k + 1;
@@ -116,7 +116,7 @@ static void join_texts(struct stretch *s) {
 	for (uint32_t i = 0; i < s->runs.len; i++) s->text.len += s->runs.at[i].text.len;
 	uint8_t *to = temporary(s->text.len + 1ull);
 	s->text.at = to;
-	for (const struct run *r = s->runs.at; to && r < s->runs.at + s->runs.len; to += r++->text.len)
+	for (const struct run *r = s->runs.at; to && r < end_of_runs(s->runs); to += r++->text.len)
 		__builtin_memcpy(to, r->text.at, r->text.len);
 }
 
@@ -143,7 +143,8 @@ static struct edits describe_finely(struct span old, struct span text) {
 	struct edits lines = {0}, words = {0}, finest = {0};
 	describe(&lines, &(struct edit){.range = {0, old.len, 0, text.len}}, old, text, LINE);
 	for (uint32_t i = 0; i < lines.len && !call.error; i++) describe(&words, &lines.at[i], old, text, WORD);
-	for (struct edit *e = words.at; e < words.at + words.len && !call.error; e++) {
+	for (uint32_t i = 0; i < words.len && !call.error; i++) {
+		struct edit *e = &words.at[i];
 		struct span removed = {old.at + e->range.base, removed_bytes(e->range)};
 		e->is_continued = begins_with(inserted_text(text, e->range), removed);
 		uint32_t len = finest.len;
@@ -173,7 +174,7 @@ enum renaming { TO_ANONYMOUS, FROM_STALE };
 // gap_after returns the runs of a version, from an index on, up to the next one that another version has too.
 static struct runs gap_after(enum side side, uint32_t index, enum side other, enum renaming renaming) {
 	struct runs all = weaver.version[side], gap = {0};
-	for (const struct run *r = all.at + index; r < all.at + all.len && !is_in(other, r); r++) {
+	for (const struct run *r = run_at(all, index); r < end_of_runs(all) && !is_in(other, r); r++) {
 		bool is_wanted = side == BASE ? renaming == TO_ANONYMOUS || author_of(r) == weaver.stale[BASE]
 		                              : renaming == FROM_STALE || is_anonymous(r);
 		if (is_wanted) add_run(&gap, *r);
@@ -202,7 +203,7 @@ static void find_renames(enum side side, enum renaming renaming) {
 
 static void apply_renames(struct runs *version) {
 	struct runs out = {0};
-	for (const struct run *r = version->at; r < version->at + version->len && !call.error; r++) {
+	for (const struct run *r = version->at; r < end_of_runs(*version) && !call.error; r++) {
 		const struct rename *rename = (const struct rename *)weaver.renames.at + slot_of(r)->first_rename;
 		uint32_t done = 0;
 		for (const struct rename *end = rename + slot_of(r)->num_renames; rename < end; rename++) {
@@ -237,8 +238,8 @@ struct gap {
 
 static struct gap gap_of(enum side side, uint32_t index) {
 	const struct runs *all = &weaver.version[side];
-	struct gap g = {.first = all->at, .from = all->at + index};
-	for (g.to = g.from; g.to < all->at + all->len && !is_in(!side, g.to); g.to++) {
+	struct gap g = {.first = all->at, .from = run_at(*all, index)};
+	for (g.to = g.from; g.to < end_of_runs(*all) && !is_in(!side, g.to); g.to++) {
 		if (is_in(BASE, g.to)) {
 			if (!g.first_removed) g.first_removed = g.to;
 			g.last_removed = g.to;
@@ -324,7 +325,7 @@ static __attribute__((noinline)) bool weave(void) {
 		struct gap older = gap_of(OLDER, is_start ? 0 : left->run[OLDER] + 1);
 		struct gap newer = gap_of(NEWER, is_start ? 0 : left->run[NEWER] + 1);
 		if (!merge_gaps(&older, &newer, left)) return false;
-		if (older.to == all->at + all->len) return true;
+		if (older.to == end_of_runs(*all)) return true;
 		add_run(&weaver.merged, *older.to);
 		left = slot_of(older.to);
 	}
