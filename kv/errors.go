@@ -81,7 +81,7 @@ var (
 	// node cannot reconstruct. This attempt was not applied. [Save] and [Modify] handle it, by sending
 	// the base; see [WithBase].
 	ErrStaleContext = errors.New("stale context: the value that was read is no longer known here: send it as the base, " +
-		"with save, 'kvnode put --base-file' or the header Kvnode-Base-Length")
+		"with save, 'kvnode put --base-file' or the header Kvnode-Base-Length, or read the key again")
 	// ErrErased refuses an edit of a value that has been erased since it was read, however long ago. Nothing was
 	// written. The key can be created again.
 	ErrErased = errors.New("erased: the value that was read has been erased since, and this edit would bring it back: " +
