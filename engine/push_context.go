@@ -10,6 +10,7 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/internal/replica"
+	"github.com/kvnode/kvnode/internal/base/caller"
 	"github.com/kvnode/kvnode/internal/model/push"
 	"github.com/kvnode/kvnode/internal/model/readinfo"
 	"github.com/kvnode/kvnode/kv"
@@ -199,6 +200,8 @@ func (sh *sharedState) lastReadOfAll(t *table, key string, contexts ...string) m
 	for i, context := range contexts {
 		if seen, err := sh.readEdited(t, key, context); err == nil {
 			reads[i] = sh.lastReadOf(t, &seen)
+		} else if context == caller.AbsentContext {
+			reads[i] = sh.lastReadOf(t, new(readOfNoVersion(merge.Value{Kind: merge.Absent})))
 		}
 	}
 	return merge.JoinLastReads(reads)

@@ -74,3 +74,24 @@ test("each of a person's browsers shows a report, until one dismisses it, even o
   await until(() => keysIn(onLaptop).length === 0);
   assert.deepEqual([keysIn(onPhone), await anna.overlaps()], [[], []]);
 });
+
+test("a form that has created its key and saved again tells each voter whom it has not seen", LIMIT, async (t) => {
+  await root.table("polls").create({ documents: true, handlerConfig: '{"/cards/*/votes":"sum"}' });
+  const store = await new Browser([node], { tables: ["polls"], token: tokens.ben, user: "ben" }).open();
+  t.after(() => store.close());
+  const polls = store.table("polls"), cardWith = (votes) => ({ cards: [{ id: "a", votes }] });
+  await store.sync();
+  let form = await polls.save(await polls.get("k"), cardWith(0));
+  await store.sync();
+  const vote = (entry) => cardWith(entry.json().cards[0].votes + 1);
+  for (const voter of [anna, root]) await voter.table("polls").modify("k", vote);
+  await store.sync();
+  for (const change of [{ title: "Trip" }, { cards: [] }]) {
+    form = await polls.save(form, { ...form.json(), ...change });
+    await store.sync();
+  }
+  for (const voter of [anna, root]) {
+    const reports = (await voter.overlaps()).filter(({ table }) => table === "polls");
+    assert.deepEqual(reports.map(({ outcome }) => outcome), ["lost"]);
+  }
+});

@@ -30,7 +30,7 @@ const (
 //   - "resent": the write was delivered, and the cluster has lost it.
 //   - after=CONTEXT: the answer to the oldest kept write of the key had this context. The write waits if that is lost.
 //   - seen=CONTEXT: the write names no version, but its base has the edits of others that the value with this context has.
-//     That refuses nothing, and tells whose edits a removal discards unseen.
+//     It is "absent" if the base has none. That refuses nothing, and tells whose edits a removal discards unseen.
 type Checks struct {
 	// IsRepeated says that an earlier attempt may have been applied.
 	IsRepeated bool

@@ -35,9 +35,8 @@ export function keptChecksOf(records, write) {
  */
 export function sourcesText(records, write) {
   const namesVersion = write.context && !isRebased(write);
-  // A form that has created its key has read nothing, as the answer to that write says.
-  const seen = namesVersion ? undefined : write.lastRead || write.awaited.at(-1)?.context;
-  return sourcesOf(records, write).slice(0, MAX_SOURCES).join("") + (seen ? ` seen=${seen}` : "");
+  const seen = write.base && write.lastRead && !namesVersion ? ` seen=${write.lastRead}` : "";
+  return sourcesOf(records, write).slice(0, MAX_SOURCES).join("") + seen;
 }
 
 /**

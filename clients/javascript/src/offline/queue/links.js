@@ -30,6 +30,8 @@ import { isUndelivered, positionsOf } from "./records.js";
 
 export const MAX_MERGED_FROM = 16;
 const REBASE_CONTEXT = "(rebase)";
+// The last read of a form that has created its key. It has seen no edit of anybody else.
+const ABSENT_CONTEXT = "absent";
 
 /**
  * Returns the link of an edit of the key's last write, or else of the copy.
@@ -41,7 +43,7 @@ const REBASE_CONTEXT = "(rebase)";
 export function successorOf(last, base, copy) {
   const { tableID, context } = last ?? copy;
   const created = last ? last.created : creationOf(context);
-  const lastRead = last ? last.lastRead : context;
+  const lastRead = lastReadOf(base, last ? last.lastRead : context);
   const link = { tableID, base, context: "", awaited: [], created: base ? created : 0, lastRead };
   if (last && isRebased(last)) {
     // The version that the node makes has another value than the write, so no later one may name it.
@@ -50,6 +52,14 @@ export function successorOf(last, base, copy) {
     return { ...link, hasDiscardedBase: true, awaited };
   }
   return last && isUndelivered(last) ? { ...link, parent: last.position } : { ...link, context };
+}
+
+/**
+ * @param {Bytes} base
+ * @param {string | undefined} ofEntry
+ */
+function lastReadOf(base, ofEntry) {
+  return base ? ofEntry : ABSENT_CONTEXT;
 }
 
 /**
@@ -71,7 +81,7 @@ export function branchOf(records, edit, { value: base, origin }) {
   const id = idOf(edit);
   const { tableID, context = "" } = origin;
   /** @type {Link} */
-  const link = { tableID, base, context, awaited: [], lastRead: context || origin.lastRead };
+  const link = { tableID, base, context, awaited: [], lastRead: lastReadOf(base, context || origin.lastRead) };
   if (base) link.created = origin.created || creationOf(link.context);
   for (const position of origin.positions) {
     const pending = records.undeliveredOf(id).find((write) => positionsOf(write).includes(position));
