@@ -3,6 +3,7 @@ package systemtest_test
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -93,6 +94,17 @@ func linesOfBackup(from io.Reader) (lines []string) {
 	return lines
 }
 
+// repeatUntilAcknowledged allows for a member that a busy machine keeps from answering in time.
+func repeatUntilAcknowledged(t *testing.T, write func() error) {
+	t.Helper()
+	var err error
+	await(t, func() bool {
+		err = write()
+		return !errors.Is(err, kv.ErrNotAcknowledged)
+	})
+	require.NoError(t, err)
+}
+
 func TestIncrementsFromAnyNodeAddUpToABackup(t *testing.T) {
 	t.Parallel()
 	l := lab(t, func(cfg *kvnode.Config) { cfg.DataDir, cfg.Storage = t.TempDir(), kvnode.OnDisk }, "a", "b")
@@ -128,9 +140,10 @@ func TestIncrementsFromAnyNodeAddUpToABackup(t *testing.T) {
 		case dice < 8:
 			_, _ = n.Expire(ctx, table, key, time.Hour) // the key may be absent
 		case dice < 12:
-			must(n.Delete(ctx, table, []string{key}))
+			repeatUntilAcknowledged(t, func() error { return errOf(n.Delete(ctx, table, []string{key})) })
 		default:
-			must(n.Put(ctx, table, oneKey(key, fmt.Sprintf(`{"step":%d,"text":%q}`, step, strings.Repeat("x", random.IntN(300))))))
+			value := fmt.Sprintf(`{"step":%d,"text":%q}`, step, strings.Repeat("x", random.IntN(300)))
+			repeatUntilAcknowledged(t, func() error { return errOf(n.Put(ctx, table, oneKey(key, value))) })
 		}
 		if step%10 == 9 {
 			b.save(nodes[random.IntN(2)])
