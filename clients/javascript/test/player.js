@@ -95,7 +95,8 @@ export class Player {
     const lacking = this.#queue.pushes.lackingContext();
     const copies = new Map(lacking.map(({ position, key }) => [position, this.#copyOf(key)]));
     this.#sent = this.#queue.pushes.next(this.#now, { isLarge: false, limit: 256, copies });
-    return this.#sent.map((sent) => describeSent(sent) + keptChecksOf(this.#queue, sent)).join("; ") || "none";
+    const checksOf = (sent) => keptChecksOf(this.#queue, sent).replace(/ seen=\S+/, ""); // see keptChecks in Go
+    return this.#sent.map((sent) => describeSent(sent) + checksOf(sent)).join("; ") || "none";
   }
 
   answer(...words) {

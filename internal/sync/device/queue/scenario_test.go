@@ -285,6 +285,7 @@ func (p *player) keptChecks(w *push.Write) string {
 	if !checks.IsResent {
 		checks = push.Checks{After: checks.After}
 	}
+	checks.Seen = nil // the browser names the same read by other contexts, because it folds its writes
 	return checks.Suffix()
 }
 
