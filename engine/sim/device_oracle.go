@@ -126,7 +126,7 @@ func (s *devices) noteAttempt(n *node, p *pushedWrite) {
 	a.tableID = n.tableID(p.Table)
 	// A member of the old cluster was cut off while the others began a new one, and both sides have accepted the write.
 	a.isSeparated = slices.ContainsFunc(p.changes[0].applied, func(o attempt) bool { return o.epoch == a.epoch && o.tableID != a.tableID })
-	a.isCarried = s.carriesStock(n, p)
+	a.isCarried = s.carriesEdit(n, p)
 	if p.Number != 0 {
 		a.identity = p.identity()
 		if !s.allowForOldImage(p, &a) {
@@ -159,14 +159,18 @@ func (s *devices) noteAttempt(n *node, p *pushedWrite) {
 	}
 }
 
-// carriesStock reports whether a write to the stock contains an edit from a cluster that its node has not met. If the two
-// have one secret, their tables have the same ID.
-func (s *devices) carriesStock(n *node, p *pushedWrite) bool {
-	if p.Table != stockTable || !s.x.hasSeveralClusters() {
+// carriesEdit reports whether a write to the stock or a note contains an edit from a cluster that its node has not met. If
+// the two have one secret, their tables have the same ID.
+func (s *devices) carriesEdit(n *node, p *pushedWrite) bool {
+	if p.Table == editTable || !s.x.hasSeveralClusters() {
 		return false
 	}
-	written := decodeDocument(p.Value)
 	isOfOtherCluster := func(a attempt) bool { return a.by.name != n.name && !n.driver.Knows(a.by.name) }
+	if p.Table != stockTable {
+		previous := p.changes[0].previous
+		return !p.IsNew && previous != nil && slices.ContainsFunc(previous.applied, isOfOtherCluster)
+	}
+	written := decodeDocument(p.Value)
 	return slices.ContainsFunc(s.changes[p.key()], func(c *change) bool {
 		return written.contribution(c.index).times > 0 && slices.ContainsFunc(c.applied, isOfOtherCluster)
 	})
