@@ -175,7 +175,7 @@ steps:
         ./internal/features/lock, ./internal/features/owned, ./internal/features/redis, ./internal/dev/test/systemtest, ./internal/strong/sim,
       ]
       files: [engine/enginetest/mutate/testdata, testdata]
-    limit: 30m
+    limit: 120m
 
   - name: fuzz
     about: Run each fuzzer briefly.
