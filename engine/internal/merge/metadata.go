@@ -115,7 +115,7 @@ func (m *Metadata) forRecord() *Metadata {
 		kept = notesWithLastRead("", m.Notes.lastRead(), m.Notes.Mark())
 	}
 	out := m.WithNotes(kept)
-	if out != nil { // these may share their memory with the notes
+	if isCopy := out != nil && out != m; isCopy { // these may share their memory with the notes
 		out.User = strings.Clone(out.User)
 		out.Provenance = erasure.Provenance(strings.Clone(string(out.Provenance)))
 	}
