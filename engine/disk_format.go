@@ -91,7 +91,7 @@ func (s *store) noteStoredAdditions(r *replica.Replica) {
 	if hasMarks || r.LogsEdits() || r.HasStoredDependentRecords() {
 		s.raiseFormat(marksDiskFormat)
 	}
-	if r.NamesWriters() {
+	if r.HasWritersOrLastReads() {
 		s.raiseFormat(removalsDiskFormat)
 	}
 }

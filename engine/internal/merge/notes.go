@@ -11,7 +11,7 @@ import (
 
 // Notes is what a version carries for later merges and reads: its field stamps, its role (deletes.go) and, for a
 // settlement or a rebased write, the overlaps that nobody has read (overlaps.go). The node that accepts the write fixes
-// them, so all nodes plan alike. A record keeps only the role and the last read (seen.go).
+// them, so all nodes plan alike. A record keeps only the role and the last read (last_read.go).
 //
 // Notes are kept in their encoded form, which ends with a byte that UTF-8 never has, and can therefore follow a text:
 //
@@ -47,8 +47,8 @@ func notesWithLastRead(stamps fieldstamp.List, read LastRead, role Role) Notes {
 	return newNotes(stamps, string(read), role|lastReadMark)
 }
 
-// NamesWriters reports whether notes have names of writers or a last read, which version 0.4.0 would misread.
-func NamesWriters(n Notes) bool { return n.hasLastRead() || n.Stamps().HasWriters() }
+// HasWritersOrLastRead reports whether notes have either, which version 0.4.0 would misread.
+func HasWritersOrLastRead(n Notes) bool { return n.hasLastRead() || n.Stamps().HasWriters() }
 
 func (n Notes) hasLastRead() bool { return n != "" && n[len(n)-2]&lastReadMark != 0 }
 

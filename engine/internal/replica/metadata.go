@@ -49,8 +49,8 @@ func (v Version) withOnlyMetadata(m *merge.Metadata) Version {
 // the disk.
 func (r *Replica) HasAuthors() bool { return r.objects.hasMetadata }
 
-// NamesWriters reports whether the replica has ever stored notes for which merge.NamesWriters is true.
-func (r *Replica) NamesWriters() bool { return r.objects.namesWriters }
+// HasWritersOrLastReads reports whether the replica has ever stored notes with either.
+func (r *Replica) HasWritersOrLastReads() bool { return r.objects.hasWritersOrLastReads }
 
 // WithoutAuthors returns a delta whose encoding leaves out all metadata.
 func (d Delta) WithoutAuthors() Delta {

@@ -107,7 +107,7 @@ func (r *Replica) storedSource(key string) *merge.Version {
 
 func (r *Replica) appendRecord(b []byte, key string, record merge.Record, mayDepend bool) []byte {
 	r.objects.hasMetadata = r.objects.hasMetadata || record.Author != nil
-	r.objects.namesWriters = r.objects.namesWriters || merge.NamesWriters(record.Author.StoredNotes())
+	r.objects.hasWritersOrLastReads = r.objects.hasWritersOrLastReads || merge.HasWritersOrLastRead(record.Author.StoredNotes())
 	p := Packed{Key: key, Records: []merge.Record{record}}
 	// A long history that moves to a new disk must not be written all at once when its key next changes.
 	hasRoom := len(r.dependents.byKey[key]) <= maxRepatched

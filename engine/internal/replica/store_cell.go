@@ -195,8 +195,8 @@ type cells struct {
 	forgotten, rootAncestry *Ancestry
 	// bytes is the memory of all cells; see cell.memory.
 	bytes int64
-	// These are the results of Replica.HasAuthors, NamesWriters and KnowsErasures.
-	hasMetadata, namesWriters, knowsErasures bool
+	// These are the results of Replica.HasAuthors, HasWritersOrLastReads and KnowsErasures.
+	hasMetadata, hasWritersOrLastReads, knowsErasures bool
 	// creations is the result of Replica.Creations.
 	creations Creations
 	// scratch is nil unless values may leave memory.
@@ -309,7 +309,7 @@ func (cs *cells) replace(old *cell, e *entry) *cell {
 	var oldest erasure.Time
 	for i := range e.Versions {
 		cs.hasMetadata = cs.hasMetadata || e.Versions[i].metadata() != nil
-		cs.namesWriters = cs.namesWriters || merge.NamesWriters(e.Versions[i].Notes())
+		cs.hasWritersOrLastReads = cs.hasWritersOrLastReads || merge.HasWritersOrLastRead(e.Versions[i].Notes())
 		if p := e.Versions[i].Provenance(); p != "" {
 			if oldest == 0 {
 				oldest = OldestProvenance(e.Versions).Created()

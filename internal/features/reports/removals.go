@@ -41,11 +41,13 @@ func (s *Store) separateUnreadLocked(r *Row) {
 		return
 	}
 	kept, _ := s.findLocked(r.Person, r.ID)
-	if !kept.Report.isLossToRemoval() || kept.Report.IsSeparate || kept.Order >= r.Seen {
+	wouldBeDismissed := kept.Report.isLossToRemoval() && !kept.Report.IsSeparate && kept.Order < r.Seen
+	if !wouldBeDismissed {
 		return
 	}
 	unread := kept.Report.loss()
-	if unread.Removal == r.SeenLoss.Removal && unread != r.SeenLoss && !kept.Report.isRepetitionOf(r) {
+	isOtherEditOfSameRemoval := unread.Removal == r.SeenLoss.Removal && unread.Since != r.SeenLoss.Since
+	if isOtherEditOfSameRemoval && !kept.Report.isRepetitionOf(r) {
 		s.addLocked(kept.separated())
 	}
 }
