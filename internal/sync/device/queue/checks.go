@@ -3,7 +3,6 @@ package queue
 import (
 	"slices"
 
-	"github.com/kvnode/kvnode/internal/base/ordered"
 	"github.com/kvnode/kvnode/internal/model/push"
 )
 
@@ -33,16 +32,16 @@ func (q *Queue) seenBy(w *write) (contexts []string) {
 	if w.link != awaits || !push.NamesVersions(w.Context) {
 		return nil
 	}
-	if w.awaitsFrom != 0 {
-		// The merge ends with the write that has shown it. Another form may have saved from a newer entry since.
-		key, last := digestOf(w.key(), nil, false), q.versions.positionOf(w.key(), w.Context)
-		ordered.WalkMap(q.versions.Map, ordered.Range[Position]{From: w.awaitsFrom}, func(position Position, v version) bool {
-			if position < last && v.key == key && v.tableID == w.TableID && push.NamesVersions(v.context) {
-				contexts = append(contexts, v.context)
-			}
-			return position < last
-		})
+	if w.awaitsFrom == 0 {
+		return []string{w.Context}
 	}
+	// The merge ends with the write that has shown it. Another form may have saved from a newer entry since.
+	last := q.versions.positionOf(w.key(), w.Context)
+	q.walkAwaited(w, func(position Position, context string) {
+		if position < last && push.NamesVersions(context) {
+			contexts = append(contexts, context)
+		}
+	})
 	contexts = append(contexts, w.Context)
 	return contexts[max(len(contexts)-push.MaxSeen, 0):]
 }

@@ -159,15 +159,24 @@ func (q *Queue) awaitedBy(w *write) []push.Delivery {
 // deliveriesIn returns the delivered writes that the base of a write may include.
 func (q *Queue) deliveriesIn(w *write) []push.Delivery {
 	all := []push.Delivery{w.delivery()}
+	q.walkAwaited(w, func(_ Position, context string) {
+		if context != w.Context {
+			all = append(all, push.Delivery{Table: w.Table, TableID: w.TableID, Key: w.Key, Context: context})
+		}
+	})
+	return all
+}
+
+// walkAwaited visits the delivered writes of a write's key, from the first that it awaits.
+func (q *Queue) walkAwaited(w *write, visit func(position Position, context string)) {
 	if w.awaitsFrom == 0 {
-		return all
+		return
 	}
 	key := digestOf(w.key(), nil, false)
 	ordered.WalkMap(q.versions.Map, ordered.Range[Position]{From: w.awaitsFrom}, func(position Position, v version) bool {
-		if isOfKey := v.key == key && v.tableID == w.TableID; isOfKey && v.context != w.Context {
-			all = append(all, push.Delivery{Table: w.Table, TableID: v.tableID, Key: w.Key, Context: v.context})
+		if v.key == key && v.tableID == w.TableID {
+			visit(position, v.context)
 		}
 		return position < w.position
 	})
-	return all
 }
