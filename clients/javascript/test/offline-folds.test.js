@@ -14,7 +14,7 @@ import { gunzipSync } from "node:zlib";
 const internal = (name) => import(new URL(name, import.meta.resolve("kvnode/offline")));
 const { loadHandler } = await internal("handler.js");
 const { BLOCKED, DELIVERED, LATER } = await internal("push-codec.js");
-const { sourcesText } = await internal("queue/checks.js");
+const { originChecksOf } = await internal("queue/checks.js");
 const { Queue } = await internal("queue/queue.js");
 const { idOf, isEqual } = await internal("wire.js");
 
@@ -121,7 +121,7 @@ class Device {
       const copies = new Map(pushes.lackingContext().map(({ position }) => [position, this.copy]));
       return pushes.next(this.now, { isLarge: false, limit: 1, copies });
     });
-    if (this.sent?.base && !this.sent.context) this.cluster.checkSeen(this.sent, sourcesText(this.tabs[0], this.sent));
+    if (this.sent?.base && !this.sent.context) this.cluster.checkSeen(this.sent, originChecksOf(this.tabs[0], this.sent));
     return this.sent;
   }
 

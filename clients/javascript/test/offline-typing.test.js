@@ -164,6 +164,27 @@ test("an edit is not folded if it was made while the request for a feed was stal
   assert.deepEqual([pushed, (await remote.get(t.name)).json()], [[{ n: 7 }], { n: 107 }]);
 });
 
+test("a wrong clock is corrected before the push, although the request for a feed was stalled", OPTIONS, async (t) => {
+  const HOUR_MS = 3_600_000, STALL_MS = 6000, realNow = Date.now;
+  await remote.put(t.name, { price: 1 });
+  const browser = new Browser([first]), store = await openTab(t, browser);
+  const seen = await store.table("notes").get(t.name);
+  let ahead = HOUR_MS;
+  await sleep(5);
+  browser.goOffline();
+  t.mock.method(Date, "now", () => realNow() + ahead);
+  await store.table("notes").save(seen, { price: 2 });
+  await sleep(1500);
+  await remote.put(t.name, { price: 3 });
+  browser.intercept = (path, send) => {
+    if (path === "/v1/feed") ahead += STALL_MS;
+    return send();
+  };
+  browser.isOffline = false;
+  await until(() => store.status().pending.length === 0);
+  assert.deepEqual((await remote.get(t.name)).json(), { price: 3 });
+});
+
 test("the feed confirms a write without a sync", OPTIONS, async (t) => {
   const browser = new Browser(nodes), table = (await openTab(t, browser)).table("notes");
   browser.intercept = (path, send) => path.endsWith("/sync") ? new Promise(() => {}) : send();

@@ -23,7 +23,7 @@ import { need } from "./wire.js";
 /** @import { Key } from "./wire.js" */
 
 const SYNC_INTERVAL_MS = 30_000;
-/** The cluster's time is taken only from an answer that has come this soon, and so cannot be older. */
+/** An answer that has come this soon gives the cluster's time. A later one only bounds it. */
 const MAX_TIME_AGE_MS = 5000;
 const MIN_ASK_DELAY_MS = 250;
 /** How long after a push the next sync is sent, if the node confirms writes without one. */
@@ -253,6 +253,8 @@ export class Connection {
       const waited = step.now.wall - this.#syncedAt.wall, isPrompt = frame?.answered && waited < MAX_TIME_AGE_MS;
       if (frame?.time && (isPrompt || !queue.header.clock)) {
         queue.observeTime(sentAt, step.now, Math.min(waited, MAX_TIME_AGE_MS));
+      } else if (frame?.time && frame.answered) {
+        queue.observeLateTime(sentAt, step.now, waited);
       }
       for (const { table, announcement } of announced) queue.observeSendTime(table, announcement.access.send_time);
       if (wouldDrop(meta, this.#prefixes)) throw REOPEN;

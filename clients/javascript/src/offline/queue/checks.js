@@ -15,7 +15,7 @@ const MAX_SOURCES = 16;
  * @type {(records: Records, write: Write) => string}
  */
 export function checksOf(records, write) {
-  return (write.unanswered > 1 ? " repeated" : "") + sourcesText(records, write);
+  return (write.unanswered > 1 ? " repeated" : "") + originChecksOf(records, write);
 }
 
 /**
@@ -33,7 +33,7 @@ export function keptChecksOf(records, write) {
  * Returns the checks that say where a write's value comes from: other keys, and its author's last read.
  * @type {(records: Records, write: Write) => string}
  */
-export function sourcesText(records, write) {
+export function originChecksOf(records, write) {
   const namesVersion = write.context && !isRebased(write);
   const seen = write.base && write.lastRead && !namesVersion ? ` seen=${write.lastRead}` : "";
   return sourcesOf(records, write).slice(0, MAX_SOURCES).join("") + seen;

@@ -4,7 +4,7 @@
 import { namesOneVersion } from "../feed-codec.js";
 import { BLOCKED, DELIVERED } from "../push-codec.js";
 import { idOf, isEqual } from "../wire.js";
-import { sourcesText } from "./checks.js";
+import { originChecksOf } from "./checks.js";
 import { KEPT_SHARE, noteDropped } from "./retained.js";
 import { contextToSend } from "./links.js";
 
@@ -36,7 +36,8 @@ export class Keeping {
     const { ttl, expires, keepsExpiry, editTime, sendTime } = write;
     records.setKept({
       position, device, number, table, tableID, key, value, base, ttl, expires, keepsExpiry, editTime, sendTime, answer,
-      context: contextToSend(write), isRepeated: write.unanswered > 1, sources: sourcesText(records, write),
+      context: contextToSend(write), isRepeated: write.unanswered > 1,
+      sources: originChecksOf(records, write),
     });
     if (records.keptBytes <= records.maxBytes / KEPT_SHARE) return;
     for (const oldest of this.#oldestFirst()) {

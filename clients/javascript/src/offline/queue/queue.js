@@ -135,6 +135,18 @@ export class Queue extends Records {
   }
 
   /**
+   * Corrects as much of the clock's error as a late report proves. A request stalls for ten seconds at the end of a
+   * tunnel, while the clock is an hour ahead. Without this, the edits from the tunnel would be sent with that hour.
+   * @param {number} reported
+   * @param {Time} now
+   * @param {number} roundTrip
+   */
+  observeLateTime(reported, now, roundTrip) {
+    const estimate = this.clusterTime(now), nearest = Math.min(Math.max(estimate, reported), reported + roundTrip);
+    if (needsCorrection(nearest - estimate)) this.observeTime(nearest, now);
+  }
+
+  /**
    * @param {string} table
    * @param {number} time
    */

@@ -84,7 +84,7 @@
  * @property {boolean} keepsExpiry
  * @property {{tableID: bigint, context: string}} answer That of its delivery.
  * @property {boolean} isRepeated The cluster may have an attempt at it, even if it calls that lost.
- * @property {string} sources The result of sourcesText.
+ * @property {string} sources The result of originChecksOf.
  */
 /** @typedef {Omit<Pushed, "mark"> & KeptFields} Kept A delivered write as it was sent; see kept.js. */
 /**
