@@ -10,6 +10,7 @@ const internal = (name) => import(new URL(name, import.meta.resolve("kvnode/offl
 const feed = await internal("feed-codec.js");
 const { BLOCKED, decodeAnswers, DELIVERED, encodePush, LATER } = await internal("push-codec.js");
 const { creationOfEntry, entryOf, seenOf } = await internal("entries.js");
+const { keptChecksOf } = await internal("queue/checks.js");
 const { Queue } = await internal("queue/queue.js");
 const { Reader } = await internal("wire.js");
 
@@ -179,4 +180,16 @@ test("a pending entry keeps its context while its write is delivered, and has it
   const [sent] = queue.pushes.next(now, { isLarge: false, limit: 1, copies: new Map() });
   queue.pushes.answer(now, sent, { outcome: DELIVERED, context: `${copy.context}AAAA` });
   assert.equal(entryOf(step, "notes", "k", undefined).context, entry.context);
+});
+
+test("a resent write without a context still says what its author has last read", () => {
+  const now = { wall: 1_000_000, elapsed: 0 }, queue = new Queue(1 << 20, () => "device");
+  const next = () => queue.pushes.next(now, { isLarge: false, limit: 1, copies: new Map() })[0];
+  const seen = { value: bytes("7"), origin: { tableID: 1n, positions: [], lastRead: "read" } };
+  const copy = { tableID: 1n, value: bytes("6"), context: "copy" };
+  queue.write(now, { table: "notes", key: "k", value: bytes("5"), copy, seen, keepsExpiry: true });
+  for (const awaited of queue.unconfirmed()) queue.deliveries.confirm(awaited);
+  queue.pushes.answer(now, next(), { outcome: DELIVERED, context: "dot", reason: "no_majority" });
+  queue.keeping.decide(queue.keeping.questions(1)[0], "lost");
+  assert.equal(keptChecksOf(queue, next()), " resent seen=read");
 });

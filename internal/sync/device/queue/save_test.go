@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/model/lost"
 	"github.com/kvnode/kvnode/internal/model/push"
 	"github.com/kvnode/kvnode/internal/sync/device/queue"
 	"github.com/kvnode/kvnode/kv"
@@ -100,6 +101,22 @@ func TestSaveOfAReplacedValueWaitsForTheCurrentCore(t *testing.T) {
 		d.confirmAll()
 		d.push("tea 7>5 @ id1 #2 mark2")
 	}
+}
+
+func TestAResentWriteWithoutAContextStillSaysWhatItHasSeen(t *testing.T) {
+	d := newDevice(t)
+	seven := d.mustSave(saveOf(ten(), "7"))
+	d.mustSave(saveOf(seven, "6"))
+	d.mustSave(saveOf(seven, "5"))
+	d.push("tea 10>6 @copy id1 #1 mark1", delivered("dot6"))
+	d.confirmAll()
+	first, _ := d.push("tea 7>5 @ id1 #2 mark2")
+	equal(t, "what it has seen", d.Checks(&first.Writes[0]).Seen, []string{"dot6"})
+	d.commit(d.Answer(d.now, first, []push.Answer{{Outcome: push.Delivered, Context: "dot5", Reason: push.NoMajority}}))
+
+	d.restart()
+	d.commit(d.DecideKept(d.Kept(1), []lost.Answer{{Verdict: lost.Lost}}))
+	equal(t, "its checks", d.Checks(&d.next().Writes[0]), push.Checks{IsResent: true, Seen: []string{"dot6"}})
 }
 
 func TestSaveOfADiscardedWriteIsRebased(t *testing.T) {
