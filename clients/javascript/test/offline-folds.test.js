@@ -121,7 +121,8 @@ class Device {
       const copies = new Map(pushes.lackingContext().map(({ position }) => [position, this.copy]));
       return pushes.next(this.now, { isLarge: false, limit: 1, copies });
     });
-    if (this.sent?.base && !this.sent.context) this.cluster.checkSeen(this.sent, originChecksOf(this.tabs[0], this.sent));
+    const lacksContext = this.sent?.base && !this.sent.context;
+    if (lacksContext) this.cluster.checkSeen(this.sent, originChecksOf(this.tabs[0], this.sent));
     return this.sent;
   }
 
