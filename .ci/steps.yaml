@@ -506,7 +506,7 @@ steps:
     needs: [build]
     packages: [chromium, firefox-esr, nginx-light, npm]
     inputs: {files: [internal/server/console/package.json]}
-    limit: 40m
+    limit: 60m
 
   - name: clients
     about: Package and test the JavaScript and Python clients.

@@ -14,13 +14,15 @@ import { Browser, eventually, expectIn } from "./browser.js";
 import { serve } from "./site.js";
 
 const TYPES = { ".js": "text/javascript", ".html": "text/html" };
+// Without an icon, Firefox asks for /favicon.ico at some later time, and reports an error if the network is gone by then.
+const HEAD = '<!doctype html><link rel="icon" href="data:,">';
 
 /** Returns the folder of a build, whose script in assets is loaded only on request. */
 function build(version) {
   const folder = mkdtempSync(join(scratch, "build-"));
   mkdirSync(join(folder, "assets"));
   for (const [name, text] of Object.entries({
-    "index.html": '<!doctype html><link rel="icon" href="data:,"><script type="module" src="/app.js"></script>',
+    "index.html": `${HEAD}<script type="module" src="/app.js"></script>`,
     "app.js": `document.title = "${version}"; globalThis.lazy = () => import("/assets/lazy ${version}.js");
       navigator.serviceWorker.register("/service-worker.js").catch(() => {});`,
     [`assets/lazy ${version}.js`]: `export default "${version}";`,
@@ -36,7 +38,7 @@ async function visit(t) {
     const path = decodeURIComponent(new URL(request.url, "http://site").pathname);
     if (site.drops(path)) return request.socket.destroy();
     if (path.startsWith("/v1/")) return response.setHeader("Cache-Control", "no-store").end(`${++site.numAnswers}`);
-    if (path === "/login") return response.setHeader("Content-Type", "text/html").end("<title>Log in</title>");
+    if (path === "/login") return response.setHeader("Content-Type", "text/html").end(`${HEAD}<title>Log in</title>`);
     if (path === "/index.html") return response.writeHead(308, { Location: "/" }).end();
     const file = path === "/" ? "index.html" : path;
     const content = await readFile(join(site.folder, file)).catch(() => null);
