@@ -14,7 +14,7 @@ import { Browser, eventually, expectIn } from "./browser.js";
 import { serve } from "./site.js";
 
 const TYPES = { ".js": "text/javascript", ".html": "text/html" };
-// Without an icon, Firefox asks for /favicon.ico at some later time, and reports an error if the network is gone by then.
+// Without an icon, Firefox asks for /favicon.ico later, and reports an error if the network is gone by then.
 const HEAD = '<!doctype html><link rel="icon" href="data:,">';
 
 /** Returns the folder of a build, whose script in assets is loaded only on request. */
