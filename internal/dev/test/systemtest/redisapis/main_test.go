@@ -114,7 +114,8 @@ func awaitContents(t *testing.T, s scanner, table, want string) {
 func command(t *testing.T, n *kvnode.Node, stdin, line string) (stdout, stderr string) {
 	t.Helper()
 	var out, errOut bytes.Buffer
-	cli.Run(t.Context(), strings.Fields("kvnode --addr "+n.HTTPAddr()+" "+line), strings.NewReader(stdin), &out, &errOut)
+	// Under the race detector, a busy machine needs more than the default timeout to compile a handler.
+	cli.Run(t.Context(), strings.Fields("kvnode --timeout 5m --addr "+n.HTTPAddr()+" "+line), strings.NewReader(stdin), &out, &errOut)
 	return out.String(), errOut.String()
 }
 
