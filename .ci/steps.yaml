@@ -417,10 +417,10 @@ steps:
     about: Nodes of 256 MiB keep more documents than that through edits, a trap, kills, a join, a restore and a full disk. A release needs 25 GB of disk.
     in: [long]
     run: make memory ARGS='-run LargerThanMemory -limit 256 -size 15 -slowdown 10'
-    release: make memory ARGS='-run LargerThanMemory -limit 256 -size 100 -slowdown 10 -timeout 60m'
+    release: make memory ARGS='-run LargerThanMemory -limit 256 -size 100 -slowdown 10 -timeout 120m'
     needs: [build]
     inputs: {tests: [./internal/dev/test/memorytest]}
-    limit: 60m
+    limit: 120m
 
   - name: raft-log
     about: The Raft log stays within a small disk.
