@@ -18,9 +18,16 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-func openAs(t *testing.T, name, dir string, join ...string) *kvnode.Node {
+func openAs(t *testing.T, name, dir string) *kvnode.Node {
 	t.Helper()
-	n, err := kvnode.Open(t.Context(), kvnode.Config{Name: name, HTTP: "-", Route: "127.0.0.1:0", DataDir: dir, Join: join, ReadyWait: 100 * time.Millisecond})
+	return openInCluster(t, "", name, dir)
+}
+
+func openInCluster(t *testing.T, cluster, name, dir string, join ...string) *kvnode.Node {
+	t.Helper()
+	n, err := kvnode.Open(t.Context(), kvnode.Config{
+		Cluster: cluster, Name: name, HTTP: "-", Route: "127.0.0.1:0", DataDir: dir, Join: join, ReadyWait: 100 * time.Millisecond,
+	})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, n.Close(context.WithoutCancel(t.Context()))) })
 	require.NoError(t, n.AwaitReady(t.Context()))
@@ -62,8 +69,12 @@ func TestLoneNodeKeepsItsNameAndMayGetAnother(t *testing.T) {
 func TestRenamedNodeForgetsItsFormerSelfOnlyIfThatWasTheLastMember(t *testing.T) {
 	t.Parallel()
 	ctx, dir := t.Context(), t.TempDir()
-	n := withKey(t, dir)
-	b := openAs(t, "b", t.TempDir(), n.RouteAddr())
+	const cluster = "renamed" // so that no other test's node "a" can join through a reused port
+	n := openInCluster(t, cluster, "a", dir)
+	_, err := n.CreateTable(ctx, "t", kv.TableOptions{})
+	require.NoError(t, err)
+	putKey(t, n, "k")
+	b := openInCluster(t, cluster, "b", t.TempDir(), n.RouteAddr())
 	require.Eventually(t, func() bool {
 		s := statusOf(t, n)
 		return len(s.Members) == 2 && s.Members[1].Ready && s.Digest == statusOf(t, b).Digest
@@ -71,11 +82,11 @@ func TestRenamedNodeForgetsItsFormerSelfOnlyIfThatWasTheLastMember(t *testing.T)
 	require.NoError(t, b.Close(ctx))
 	require.NoError(t, n.Close(ctx))
 
-	n = openAs(t, "c", dir)
+	n = openInCluster(t, cluster, "c", dir)
 	require.NoError(t, n.Forget(ctx, "a"))
 	require.NoError(t, n.Forget(ctx, "b"))
 	require.NoError(t, n.Close(ctx))
-	require.Len(t, statusOf(t, openAs(t, "d", dir)).Members, 1)
+	require.Len(t, statusOf(t, openInCluster(t, cluster, "d", dir)).Members, 1)
 }
 
 func TestLoneNodeKeepsItsHistoryWhenItRebuildsOnAFullDisk(t *testing.T) {
