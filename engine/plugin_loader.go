@@ -260,6 +260,14 @@ func (l *loader) markAnnounced(id moduleID) bool {
 	return true
 }
 
+// hasTried reports whether an attempt to load a module has ended, with or without success.
+func (l *loader) hasTried(r catalogue.Handler) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	m, ok := l.loaded[moduleOf(r)]
+	return ok && (m.finished() || m.failed())
+}
+
 // forgetFailures drops failed attempts, so that the next caller retries.
 func (l *loader) forgetFailures() {
 	l.mu.Lock()

@@ -34,6 +34,24 @@ func RunRules(e *Engine, table string) string {
 	return cmp.Or(rules, "{}")
 }
 
+// AwaitsRules reports whether this node does not know the rules of a table's handler yet, because its module has not
+// arrived, or is a plugin with rules that has not been compiled. It is for package kvnode.
+func AwaitsRules(e *Engine, table string) bool {
+	sh := e.shared
+	t, err := sh.store.table(table)
+	if err != nil {
+		return false
+	}
+	handler, hasHandler := sh.store.handler(t)
+	if willLoad := hasHandler && !handler.Disabled && handler.Rewriter == sh.loader.rewriter(); !willLoad {
+		return false
+	}
+	if !sh.store.hasModule(handler.SHA256) {
+		return true
+	}
+	return sh.loader.sectionsOf(handler.SHA256).hasRules && !sh.loader.hasTried(handler)
+}
+
 // jsonMergeRules returns the configuration of the json-merge that a handler is or contains, if any. A plugin's rules
 // are not known until it has been compiled.
 func (l *loader) jsonMergeRules(handler catalogue.Handler) (rules string, isKnown bool) {

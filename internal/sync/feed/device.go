@@ -56,9 +56,9 @@ type Access struct {
 	// device keeps those of its copy; see WithSpacesOf. It does not change within a feed.
 	SpacesPaused bool `json:"spaces_paused,omitempty"`
 
-	handlerHasRules, removalsWin bool
-	runRules                     string
-	handlerLimits                kv.Limits
+	handlerHasRules, removalsWin, isIncomplete bool
+	runRules                                   string
+	handlerLimits                              kv.Limits
 }
 
 // FullAccess is an Access as it is sent and stored. Users' programs can reach Access, so its newer fields are exported
@@ -75,11 +75,14 @@ type FullAccess struct {
 	RunRules string `json:"run_rules,omitempty"`
 	// HandlerLimits are those of the active handler, if it is not built in. A core that sends them also serves metered modules.
 	HandlerLimits kv.Limits `json:"handler_limits,omitzero"`
+	// IsIncomplete says that the core is still getting or compiling the handler, so that HandlerHasRules and RunRules may
+	// be missing. It is for the publisher, and is not sent.
+	IsIncomplete bool `json:"-"`
 }
 
 // FullAccessOf returns all fields of an Access.
 func FullAccessOf(a Access) FullAccess {
-	return FullAccess{a, a.handlerHasRules, a.removalsWin, a.runRules, a.handlerLimits}
+	return FullAccess{a, a.handlerHasRules, a.removalsWin, a.runRules, a.handlerLimits, a.isIncomplete}
 }
 
 // AsAccess is the inverse of FullAccessOf.
@@ -88,6 +91,7 @@ func (f FullAccess) AsAccess() Access {
 	f.removalsWin = f.RemovalsWin
 	f.runRules = f.RunRules
 	f.handlerLimits = f.HandlerLimits
+	f.isIncomplete = f.IsIncomplete
 	return f.Access
 }
 
@@ -97,7 +101,7 @@ func (a Access) Equal(other Access) bool {
 		a.IsRestored == other.IsRestored && a.SendTime == other.SendTime && a.Spaces == other.Spaces && a.SpacesEpoch == other.SpacesEpoch &&
 		a.Handler == other.Handler && a.HandlerConfig == other.HandlerConfig && a.HandlerSHA256 == other.HandlerSHA256 &&
 		a.handlerHasRules == other.handlerHasRules && a.removalsWin == other.removalsWin && a.SpacesPaused == other.SpacesPaused &&
-		a.runRules == other.runRules && a.handlerLimits == other.handlerLimits
+		a.runRules == other.runRules && a.handlerLimits == other.handlerLimits && a.isIncomplete == other.isIncomplete
 }
 
 // isOfDevice reports whether the sync needs DeviceVersion.

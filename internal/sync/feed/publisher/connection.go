@@ -329,7 +329,7 @@ func (c *connection) announce(d delivery, f *feed.Frame) error {
 	return cmp.Or(c.checkLogin(), c.completeSpaces(f.Sections)) // a revoked login must not look like the loss of all rights
 }
 
-// answer answers a sync that is due, unless a selected table is pending.
+// answer answers a sync that is due, unless a selected table is pending, or its description is incomplete.
 func (c *connection) answer(d delivery, f *feed.Frame) error {
 	switch {
 	case !c.tables.waitsFor(d.directory):
@@ -342,7 +342,7 @@ func (c *connection) answer(d delivery, f *feed.Frame) error {
 	default:
 		return errNoStrongReplica
 	}
-	if d.sync != nil {
+	if d.sync != nil && !c.tables.hasIncomplete() {
 		c.publisher.mu.Lock()
 		defer c.publisher.mu.Unlock()
 		f.Answered, f.Confirmed, c.sync = d.sync.id, d.sync.confirmed, nil

@@ -41,6 +41,8 @@ type tableLog struct {
 	hasFailed        bool
 	token            string
 	tokenAt          time.Time
+	// incompleteSince is zero while the table's description is complete; see device_rules.go.
+	incompleteSince time.Time
 }
 
 func (r *eventualReader) close() {
@@ -64,12 +66,16 @@ func (r *eventualReader) list(step uint64, isWanted func(feed.Table) bool, b *ba
 		return err
 	}
 	r.tables = r.tables[:0]
+	now := time.Now()
 	for _, t := range all {
 		if !isWanted(t) {
 			continue
 		}
 		switch err := r.follow(step, t, b); {
 		case err == nil:
+			if l := r.logs[t.Name]; l != nil {
+				t = l.limitIncomplete(t, now)
+			}
 			r.tables = append(r.tables, t)
 		case !errors.Is(err, kv.ErrNoTable): // otherwise it has just been dropped
 			return err

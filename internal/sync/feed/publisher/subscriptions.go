@@ -194,6 +194,8 @@ func (s *subscriptions) describe(name string, at *state) feed.Section {
 			token += suffixOf(t.Access)
 		}
 		return feed.Section{Kind: feed.Begin, Table: name, ID: t.ID, Options: t.Options, Indexes: t.Indexes, Access: t.Access, Token: token}
+	case isIncomplete(t):
+		// The device keeps the description that it has; see device_rules.go.
 	case !s.active[name].table.Equal(t):
 		return feed.Section{Kind: feed.Alter, Table: name, ID: t.ID, Options: t.Options, Indexes: t.Indexes, Access: t.Access}
 	}
