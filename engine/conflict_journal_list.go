@@ -220,7 +220,7 @@ func (sh *sharedState) entry(id string, x extent) (_ kv.Conflict, isLoaded, ok b
 	}
 	if x == withDetails && !hasReference(entry) && !hasReference(kv.Conflict{Versions: entry.Edits}) {
 		sh.nameAuthors(&entry)
-		describeOverlaps(&entry, sh.loader.loadedRules(entry.SHA256))
+		describeOverlaps(&entry, sh.loader.loadedRules(entry.SHA256, entry.Config))
 	} else {
 		entry.Details, entry.Edits = nil, nil
 	}
@@ -340,6 +340,7 @@ func (e *Engine) Conflict(ctx context.Context, id string) (kv.Conflict, error) {
 		before, _, _ = e.shared.listedEntry(entry.ID, false)
 		seen = e.read(ctx, t, entry.Key) // which adds the verdict, the calls and the overlaps to the journal
 	}
+	e.shared.loadRulesOf(ctx, entry)
 	if entry, err = e.shared.findEntry(entry.ID, withDetails); err != nil {
 		return kv.Conflict{}, err
 	}

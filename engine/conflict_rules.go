@@ -3,7 +3,6 @@ package engine
 // What the engine shows of a plugin's own rules. It merges with such a plugin as with any other; see package ownrules.
 
 import (
-	"cmp"
 	"context"
 
 	"github.com/kvnode/kvnode/internal/model/ownrules"
@@ -18,8 +17,15 @@ func rulesOf(loaded LoadedHandler) string {
 	return ""
 }
 
-// loadedRules is rulesOf for a module, if that has been compiled.
-func (l *loader) loadedRules(sha string) string { return rulesOf(l.compiled(sha)) }
+// loadedRules is rulesOf for a module in a table with a configuration, if the module has been compiled.
+func (l *loader) loadedRules(sha, config string) string {
+	loaded := l.compiled(sha)
+	if loaded == nil {
+		return ""
+	}
+	loaded, _ = configured(loaded, config) // one that takes no configuration has no rules
+	return rulesOf(loaded)
+}
 
 // compiled returns a module if it has been compiled, and otherwise nil.
 func (l *loader) compiled(sha string) LoadedHandler {
@@ -33,16 +39,33 @@ func (l *loader) compiled(sha string) LoadedHandler {
 	return nil
 }
 
+// loadRulesOf compiles an entry's module if it has rules, which the description of the overlaps needs. After a restart,
+// a rule such as {"/lines": "key:sku"} would otherwise be unknown. It returns nil if the module has no rules, has been
+// removed, or cannot run now.
+func (sh *sharedState) loadRulesOf(ctx context.Context, entry kv.Conflict) LoadedHandler {
+	if !sh.loader.sectionsOf(entry.SHA256).hasRules {
+		return nil
+	}
+	rec, err := sh.store.replayer(entry.Table, entry.Plugin+"@"+entry.SHA256)
+	if err != nil {
+		return nil
+	}
+	rec.Config = entry.Config
+	loaded, err := sh.loader.load(ctx, rec)
+	if err != nil {
+		return nil
+	}
+	return loaded
+}
+
 // addDecisions repeats an entry's calls, to see what each rule answers. The journal does not keep that, since few
 // merges are ever looked at. The entry stays as it is if its module has been removed, or cannot run now.
 func (sh *sharedState) addDecisions(ctx context.Context, entry *kv.Conflict) {
-	if entry.Verdict == kv.VerdictTrap || len(entry.Calls) == 0 || !sh.loader.sectionsOf(entry.SHA256).hasRules {
+	if entry.Verdict == kv.VerdictTrap || len(entry.Calls) == 0 {
 		return
 	}
-	rec, notFound := sh.store.replayer(entry.Table, entry.Plugin+"@"+entry.SHA256)
-	rec.Config = entry.Config
-	loaded, err := sh.loader.load(ctx, rec)
-	if cmp.Or(notFound, err) != nil {
+	loaded := sh.loadRulesOf(ctx, *entry)
+	if loaded == nil {
 		return
 	}
 	var decisions ownrules.Decisions

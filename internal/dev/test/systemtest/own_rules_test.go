@@ -39,6 +39,24 @@ func TestAConflictSaysWhichRuleDecidedAPlace(t *testing.T) {
 	require.Equal(t, "/1/x", c.Details[0].Base.At, "the plugin's rules match the elements")
 }
 
+func TestAConflictIsDescribedByAllRulesOfItsTableRightAfterARestart(t *testing.T) {
+	t.Parallel()
+	ctx, cfg := testContext(t), local(t, "a")
+	cfg.DataDir = t.TempDir()
+	n := open(t, cfg)
+	mergeByRules(t, n, rulesplugin.WithoutConfig(rulesplugin.Module(`{"/*/n":"sum"}`)), `{"":"id:sku"}`,
+		`[{"sku":1,"n":10,"x":0},{"sku":2,"n":10,"x":0}]`, `[{"sku":2,"n":11,"x":1}]`, `[{"sku":1,"n":10,"x":0},{"sku":2,"n":12,"x":2}]`)
+	awaitSum(t, `[{"sku":2,"n":13,"x":2}]`, n)
+	id := must(n.Get(ctx, "sums", "k")).Conflict
+	require.Equal(t, "/1/x", must(n.Conflict(ctx, id)).Details[0].Base.At)
+
+	must(n.AlterTable(ctx, "sums", kv.TableOptions{Handler: "json-merge"})) // so that nothing else compiles the plugin
+	require.NoError(t, n.Close(ctx))
+	n = open(t, cfg)
+	require.NoError(t, n.AwaitReady(ctx))
+	require.Equal(t, "/1/x", must(n.Conflict(ctx, id)).Details[0].Base.At)
+}
+
 // The plugin is the sample of the format, so it has the copy of json-merge that it was first linked with.
 func TestATrapInARuleRestartsTheNodeWithoutLoss(t *testing.T) {
 	t.Parallel()
