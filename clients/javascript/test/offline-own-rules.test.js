@@ -301,6 +301,37 @@ test("a rule that loops or allocates fails at the table's limits, and hides no s
   assert.match(warnings[0].message, /out of fuel.*in the rule for "\/task"/);
 });
 
+test("a plugin that fails keeps its built-in rules, even if the node has named none", async () => {
+  const { mergeToShow, STAND_IN } = await import(`${FOLDER}stand-in.js`);
+  const plugin = await loadHandler("shop", { module: rulesPlugin({ "/task": "own", "/n": "sum" }) });
+  const handlers = new Map([[plugin.hash, plugin], [STAND_IN, await loadHandler("json-merge")]]);
+  const table = { handler: "shop", handlerHash: plugin.hash, handlerHasRules: true, config: "trap" };
+  const edit = editOf("trap", { n: 10 }, { n: 7, task: "a" }, { n: 9, task: "b" });
+  assert.deepEqual(parsed(mergeToShow(handlers, table, edit)), { n: 6, task: "b" });
+});
+
+test("an open page drops a setting that its table no longer has", LIMIT, async (t) => {
+  const { remote, browser } = await setUpGreedy("altered", ["k"]);
+  await remote.put("k", { items: [{ id: 1, n: 0 }] });
+  const [store, table] = await openTab(t, browser, "altered");
+  await store.sync();
+  await remote.alter({ removals: "lose" });
+  await store.sync();
+  browser.goOffline();
+  const form = await table.get("k");
+  await table.save(form, { items: [] });
+  await table.save(form, { items: [{ id: 1, n: 1 }] });
+  assert.deepEqual((await table.get("k")).json(), { items: [{ id: 1, n: 1 }] });
+});
+
+test("a page stops waiting for a plugin that its table no longer runs", LIMIT, async (t) => {
+  const { remote, browser } = await setUp("replaced"), [store] = await openTab(t, browser, "replaced");
+  await store.sync();
+  await remote.alter({ handler: "json-merge", handlerConfig: { "/n": "sum" } });
+  await store.sync();
+  assert.deepEqual([browser.numDownloads, store.status().warnings], [1, []]);
+});
+
 test("sync waits for a slow download, and no save hides another meanwhile", LIMIT, async (t) => {
   const { remote, browser } = await setUpGreedy("slow", ["early", "late"]);
   let hasSynced = false;

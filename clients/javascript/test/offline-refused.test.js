@@ -185,6 +185,18 @@ test("an editor keeps its saves while a form's refused value is shown and discar
   assert.deepEqual(await delivered(), { name: "Pat", note: "One. Two.", n: 5, body: "" });
 });
 
+test("a refused edit does not bring back what another has removed meanwhile", LIMIT, async (t) => {
+  const { store, table, key, refusal } = await openPage(t, { name: "Pat", items: [{ id: 1, done: false }] });
+  await table.save(await table.get(key), { name: LONG_NAME, items: [{ id: 1, done: true }] });
+  await refusal("invalid_value");
+  await remote.put(key, { name: "Pat", items: [], n: 1 });
+  await until(async () => (await table.get(key)).json().n === 1);
+  assert.deepEqual((await table.get(key)).json(), { name: LONG_NAME, items: [], n: 1 });
+  await store.replace(store.status().blocked[0], { ...(await table.get(key)).json(), name: "Sam" });
+  await store.sync();
+  assert.deepEqual((await remote.get(key)).json(), { name: "Sam", items: [], n: 1 });
+});
+
 for (const reason of ["quota_exceeded", "too_large"]) {
   for (const when of ["before", "after"]) {
     test(`undoing a paste ${when} it is refused as ${reason} is enough`, LIMIT, async (t) => {

@@ -94,7 +94,7 @@ func (m *merger) merge(table feed.Access, key string, sides queue.Sides) (_ queu
 // resolveWithoutPlugin lets json-merge stand in for a plugin with rules that is missing or has failed. Otherwise a save from
 // one form would hide all that was saved from another. In JavaScript, this is in stand-in.js.
 func (m *merger) resolveWithoutPlugin(table feed.Access, in plugins.Input) (plugins.Verdict, error) {
-	rules := mergerules.Parse(cmp.Or(feed.FullAccessOf(table).RunRules, table.HandlerConfig))
+	rules := mergerules.Parse(m.rulesOf(table))
 	in.Config = []byte(rules.Automatic().String())
 	standIn := feed.Access{Handler: mergerules.Handler}
 	verdict, err := m.resolve(standIn, in)
@@ -104,6 +104,19 @@ func (m *merger) resolveWithoutPlugin(table feed.Access, in plugins.Input) (plug
 	// The node may have named no rules, and the table's configuration may be the plugin's own, such as {"currency":"EUR"}.
 	in.Config = nil
 	return m.resolve(standIn, in)
+}
+
+// rulesOf returns the configuration of the json-merge within a table's plugin. The node names none for a plugin that 0.4.0 has
+// built, or while a member runs 0.4.0. Then only the module can tell, and without it the table's configuration is the best guess.
+func (m *merger) rulesOf(table feed.Access) string {
+	full := feed.FullAccessOf(table)
+	if full.RunRules != "" {
+		return full.RunRules
+	}
+	if module := m.modules[moduleID{table.HandlerSHA256, full.HandlerLimits}].module; module != nil {
+		return string(module.RulesWith([]byte(table.HandlerConfig)))
+	}
+	return table.HandlerConfig
 }
 
 func (m *merger) close() error {

@@ -1,7 +1,7 @@
 // Keeps the keys with blocked writes up to date with the copy, by the rules of queue/blocked-merges.js.
 
 import { copyOf } from "./entries.js";
-import { handlerOf } from "./handler.js";
+import { handlerOf, settingsOf } from "./handler.js";
 import { mergeBlocked } from "./queue/blocked-merges.js";
 import { idOf, keyBytes } from "./wire.js";
 
@@ -29,8 +29,7 @@ export async function mergeBlockedKeys(step, handlers, ids) {
     const description = meta.tables.get(table)?.copy, handler = handlerOf(handlers, description);
     if (!handler) continue;
     mergeBlocked(queue, idOf({ table, key }), await copyOf(step, table, key), (shown, { base, value }) => {
-      const { config, handlerLimits: limits } = description ?? {};
-      const edit = { key: keyBytes(key), shown, value, seen: base, config, limits };
+      const edit = { key: keyBytes(key), shown, value, seen: base, ...settingsOf(description) };
       const folded = handler.fold(edit), merged = folded?.value ?? handler.merge(edit);
       return merged ? { value: merged, hasOverlap: !folded } : undefined;
     });

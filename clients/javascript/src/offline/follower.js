@@ -545,10 +545,10 @@ function describe({ access = {}, storage, schema, ttl, handler, accept_old_write
     isOnDisk: ["disk", "disc"].includes(storage),
     handler: String(access.handler ?? handler),
     handlerHash: String(access.handler_sha256 ?? ""),
-    ...access.handler_has_rules ? { handlerHasRules: true } : {},
-    ...access.handler_limits ? { handlerLimits: /** @type {Limits} */ (access.handler_limits) } : {},
-    ...access.removals_win ? { removalsWin: true } : {},
-    ...access.run_rules ? { runRules: String(access.run_rules) } : {},
+    handlerHasRules: Boolean(access.handler_has_rules),
+    handlerLimits: /** @type {Limits | undefined} */ (access.handler_limits),
+    removalsWin: Boolean(access.removals_win),
+    runRules: /** @type {string | undefined} */ (access.run_rules),
     config: String(access.handler_config ?? ""),
   };
 }

@@ -41,6 +41,8 @@ import { deflate } from "./wire.js";
  * @property {(edit: Edit) => {value: Uint8Array, overlaps: string[]} | undefined} overwrite Is like `fold`, but a
  *   change may lose at the listed overlaps.
  * @property {import("./plugin-check.js").Check} [check] It is there if the module checks writes.
+ * @property {(config?: string) => string} [rulesWith] A plugin with rules has it. It returns its configuration of
+ *   json-merge in a table.
  * @property {string} [hash] The module's SHA-256. That of a WebAssembly.Module is unknown, unless it is metered.
  */
 
@@ -93,6 +95,14 @@ export function exactHandlerOf(handlers, table) {
 }
 
 /**
+ * Returns what a table adds to each Edit.
+ * @param {{config?: string, removalsWin?: boolean, handlerLimits?: Limits}} [table]
+ */
+export function settingsOf({ config, removalsWin, handlerLimits } = {}) {
+  return { config, removalsWin, limits: handlerLimits };
+}
+
+/**
  * Loads json-merge, text-merge, or else the given module. It rejects if there is no such module or it cannot be
  * fetched, and a later call tries again.
  * @param {string} name
@@ -118,6 +128,7 @@ export async function loadHandler(name, { module, onTrap } = {}) {
   };
   return {
     hash,
+    rulesWith: plugin && ((config) => plugin.rulesWith(config)),
     check: await loadCheck(compiled, bytes, plugin),
     merge: (edit) => attempt(runner.run, edit).value,
     fold(edit) {

@@ -6,7 +6,7 @@ import { KvnodeError } from "../errors.js";
 import { isStorageFull } from "./database.js";
 import { copyOf } from "./entries.js";
 import { narrow } from "./feed-codec.js";
-import { exactHandlerOf } from "./handler.js";
+import { exactHandlerOf, settingsOf } from "./handler.js";
 import { dropResent } from "./lost.js";
 import { listOverlap } from "./overlaps.js";
 import {
@@ -188,8 +188,7 @@ export class Pusher {
     const rules = connection.rulesOf(table), handler = exactHandlerOf(this.#leader.handlers, rules);
     if (!handler) return undefined;
     return (shown, { key, value, base }, { mayOverwrite } = {}) => {
-      const { config, removalsWin, handlerLimits: limits } = rules ?? {};
-      const edit = { key: keyBytes(key), shown, value, seen: base, config, removalsWin, limits };
+      const edit = { key: keyBytes(key), shown, value, seen: base, ...settingsOf(rules) };
       return mayOverwrite ? handler.overwrite(edit) : handler.fold(edit);
     };
   }

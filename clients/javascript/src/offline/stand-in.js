@@ -3,7 +3,7 @@
 // function would decide, the newer change is shown until the cluster has merged both. The result is never sent.
 // In Go, this is in internal/node/replica/merger.go.
 
-import { handlerOf } from "./handler.js";
+import { exactHandlerOf, handlerOf, settingsOf } from "./handler.js";
 
 /** @import { Described } from "./handler-loads.js" */
 /** @import { Edit, Handler } from "./handler.js" */
@@ -18,12 +18,14 @@ export const STAND_IN = "(stand-in)";
  * @param {Edit} edit
  */
 export function mergeToShow(handlers, table, edit) {
-  const { config, runRules, removalsWin, handlerLimits: limits } = table;
+  const { config, runRules, removalsWin } = table;
   const standIn = table.handlerHasRules ? handlers.get(STAND_IN) : undefined;
+  // The node names no rules for a plugin that 0.4.0 has built, or while a member runs 0.4.0.
+  const rules = () => runRules ?? exactHandlerOf(handlers, table)?.rulesWith?.(config) ?? config;
   const attempts = [
-    () => handlerOf(handlers, table)?.merge({ ...edit, removalsWin, config, limits }),
-    () => standIn?.merge({ ...edit, removalsWin, config: automatic(runRules ?? config) }),
-    // A node of 0.4.0 names no rules, and the table's configuration may be the plugin's own.
+    () => handlerOf(handlers, table)?.merge({ ...edit, ...settingsOf(table) }),
+    () => standIn?.merge({ ...edit, removalsWin, config: automatic(rules()) }),
+    // The plugin has not arrived either, and the table's configuration may be the plugin's own.
     () => standIn?.merge({ ...edit, removalsWin }),
   ];
   for (const attempt of attempts) {

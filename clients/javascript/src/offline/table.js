@@ -16,7 +16,7 @@ import { guardUnload } from "./editing/unload.js";
 import { copyOf, entryOf, savedEntry, seenOf, textOfValue, valueOfText } from "./entries.js";
 import { narrow } from "./feed-codec.js";
 import { hasKey } from "./follower.js";
-import { exactHandlerOf } from "./handler.js";
+import { exactHandlerOf, settingsOf } from "./handler.js";
 import { checkCopied, checkFollowed, spanOf } from "./prefixes.js";
 import { isCorrectable } from "./queue/corrections.js";
 import { hashOfKey, lacksSave } from "./queue/links.js";
@@ -109,8 +109,8 @@ export class DeviceTable extends TableHistory {
     // An entry of the copy may be unresolved, or of a table that was restored since. Only a save checks for that.
     if (![seen, shown].every(({ pending, exists }) => pending && exists)) return undefined;
     const copy = this.#store.database.meta.tables.get(this.name)?.copy;
-    const edit = { key: seen.key, shown: shown.value, value: bytesOf(text), seen: seen.value, config: copy?.config };
-    const merged = exactHandlerOf(this.#store.handlers, copy)?.fold({ ...edit, limits: copy?.handlerLimits });
+    const edit = { key: seen.key, shown: shown.value, value: bytesOf(text), seen: seen.value, ...settingsOf(copy) };
+    const merged = exactHandlerOf(this.#store.handlers, copy)?.fold(edit);
     return merged && toText(merged.value);
   }
 
