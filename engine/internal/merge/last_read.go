@@ -2,7 +2,7 @@ package merge
 
 // The record of a full read has its version vector. But a form that saves repeatedly names only its own previous write,
 // whose record may be gone, and some writes of a device name nothing. So the answer to such a write passes the client's
-// last read on in its context, and the next write has that in its notes. Only seen.go uses it.
+// last read on in its context, and the next write has that in its notes. Only seen.go interprets it.
 
 import (
 	"cmp"

@@ -45,6 +45,8 @@ func (s *Store) SeenBy(key string, call Stamps) Seen {
 		}
 		seen.writes[origin] = true
 		switch r := s.histories[key].find(next[0]); {
+		case r == nil && seen.hasLastRead:
+			seen.gaps = append(seen.gaps, ancestryGap{origin: origin}) // mayHaveInGap needs no time then
 		case r == nil:
 			seen.gaps = append(seen.gaps, ancestryGap{origin, s.stampOfOverwritten(key, next[0])})
 		case r.IsPlaceholder:
