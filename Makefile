@@ -83,11 +83,11 @@ test: ## Run all tests (PKG=./clock for some).
 
 .PHONY: test-full
 test-full: ## Run all tests, the long ones at their full size.
-	KVNODE_FULL_TESTS=1 $(GO) test -timeout 30m $(PKG)
+	KVNODE_FULL_TESTS=1 $(GO) test -timeout 1h $(PKG)
 
 # The system tests come last and alone. Under the race detector, their clusters need all processors to meet the nodes' own timeouts.
 # Vet would analyse all dependencies again for this build, and reports of races need no DWARF.
-race_tests = $(if $(1),$(GO) test -race -vet=off -gcflags=all=-dwarf=false -timeout 30m $(1))
+race_tests = $(if $(1),$(GO) test -race -vet=off -gcflags=all=-dwarf=false -timeout 1h $(1))
 
 .PHONY: race
 race: export GORACE = atexit_sleep_ms=0

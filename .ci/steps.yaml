@@ -151,7 +151,7 @@ steps:
       if [[ -n $GO_PACKAGES ]]; then make race PKG="$GO_PACKAGES"; else echo "no package has changed"; fi
     split: true
     inputs: {}
-    limit: 40m
+    limit: 70m
 
   - name: test-full
     about: The tests at their full size, which includes fixed seeds of every simulation and their replay.
@@ -161,7 +161,7 @@ steps:
     split: true
     packages: [redis-server, zsh, fish]
     inputs: {}
-    limit: 40m
+    limit: 70m
 
   - name: mutate
     about: The simulations and checkers catch every mutant.

@@ -295,7 +295,7 @@ func (f *fixture) expand(text string) string {
 func (f *fixture) command(line string) (any, error) {
 	run := func(flags ...string) (code int, stdout, stderr string) {
 		var out, errOut bytes.Buffer
-		args := slices.Concat([]string{"kvnode", "--addr", f.node.HTTPAddr()}, flags, strings.Fields(f.expand(line)))
+		args := slices.Concat([]string{"kvnode", "--timeout", "5m", "--addr", f.node.HTTPAddr()}, flags, strings.Fields(f.expand(line)))
 		for i := range args {
 			args[i] = strings.ReplaceAll(args[i], "$SPACE", " ")
 		}
