@@ -70,6 +70,8 @@ type pendingSync struct {
 	selection feed.Selection
 	confirmed []bool
 	heldUntil time.Time
+	// awaitsRules says that only a table's description delays the answer; see device_rules.go.
+	awaitsRules bool
 }
 
 // delivery is a batch together with what is due for one connection.
@@ -197,7 +199,8 @@ func (c *connection) handleNext(ctx context.Context) error {
 
 // isDueLocked reports whether the connection should be woken after a step.
 func (c *connection) isDueLocked(b *batch, isRegular bool, now time.Time) bool {
-	if c.sync != nil && b.complete >= c.sync.step && (isRegular || c.sync.isUrgent) {
+	canAnswer := c.sync != nil && b.complete >= c.sync.step && !c.sync.awaitsRules
+	if canAnswer && (isRegular || c.sync.isUrgent) {
 		return true
 	}
 	isStarting := c.startStep != 0 && b.complete >= c.startStep
@@ -342,7 +345,7 @@ func (c *connection) answer(d delivery, f *feed.Frame) error {
 	default:
 		return errNoStrongReplica
 	}
-	if d.sync != nil && !c.tables.hasIncomplete() {
+	if d.sync != nil && !c.maybeAwaitRules(d) {
 		c.publisher.mu.Lock()
 		defer c.publisher.mu.Unlock()
 		f.Answered, f.Confirmed, c.sync = d.sync.id, d.sync.confirmed, nil

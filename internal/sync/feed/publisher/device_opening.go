@@ -76,6 +76,7 @@ func (c *connection) rescheduleSync(next chunk) {
 
 func (c *connection) answerAfterNextStepLocked() {
 	c.sync.step = c.ring.step + 1
+	c.sync.awaitsRules = false // they may arrive before that step, which must then still wake the connection
 	signal(c.ring.urgent)
 }
 

@@ -4,10 +4,12 @@ package publisher
 // activation. A device that stored the table's description without them, and then went offline, would show wrong sums, and
 // would type without runs. So the core marks such a description as incomplete, and no device stores it:
 //
-//   - A device stores what a Begin section says only after the answer to a sync, which therefore waits.
-//   - It stores an Alter section at once, so that is not sent until the description is complete.
+//   - A device uses what an Alter section says at once, so that is not sent until the description is complete.
+//   - It uses what a Begin section says only after the answer to a sync. An answer also tells it that it is current, and
+//     may go offline. So its syncs are not answered until then either.
 
 import (
+	"slices"
 	"time"
 
 	"github.com/kvnode/kvnode/internal/sync/feed"
@@ -33,12 +35,23 @@ func (l *tableLog) limitIncomplete(t feed.Table, now time.Time) feed.Table {
 	return t
 }
 
-// hasIncomplete reports whether the last description that a device has got of some table was incomplete.
-func (s *subscriptions) hasIncomplete() bool {
-	for _, sub := range s.active {
-		if isIncomplete(sub.table) {
-			return true
-		}
+// maybeAwaitRules reports whether the answer to a device's sync has to wait for the description of one of its tables. The
+// end of that wait changes the directory, which wakes the connection.
+func (c *connection) maybeAwaitRules(d delivery) bool {
+	isAwaited := func(t feed.Table) bool { return isIncomplete(t) && c.tables.has(identityOf(t)) }
+	if c.device == nil || !slices.ContainsFunc(d.directory.tables, isAwaited) {
+		return false
 	}
-	return false
+	c.publisher.mu.Lock()
+	defer c.publisher.mu.Unlock()
+	d.sync.awaitsRules = true
+	return true
+}
+
+// excuseSilenceLocked keeps a device from counting as silent while it may send no sync, because its last one awaits rules.
+// It would otherwise lose the rows that it owns.
+func (c *connection) excuseSilenceLocked(now time.Time) {
+	if c.sync != nil && c.sync.awaitsRules {
+		c.progress.heardAt = now
+	}
 }

@@ -52,22 +52,27 @@ func TestFirstAnswerToADeviceFollowsThePluginsRules(t *testing.T) {
 	}
 }
 
-func TestDeviceKeepsTheFormerRulesUntilTheNewOnesAreKnown(t *testing.T) {
+func TestSyncAfterAnActivationBringsTheNewRulesAndNoneBetween(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
 		r.describeHandler("t", feed.FullAccess{RunRules: "former"})
-		f, _ := r.shop().follow()
+		s := r.shop()
+		f, _ := s.follow()
 		r.describeHandler("t", feed.FullAccess{IsIncomplete: true})
-		began := time.Now()
-		f.Sync()
-		require.Less(t, time.Since(began), time.Second)
-		r.describeHandler("t", feed.FullAccess{RunRules: "new"})
+		silence := make(chan time.Duration, 1)
+		time.AfterFunc(8*time.Second, func() {
+			silence <- r.publisher.Devices()[0].Silence
+			r.describeHandler("t", feed.FullAccess{RunRules: "new"})
+		})
+		checksBefore := s.checks.Load()
 		f.Sync()
 		require.Equal(t, []string{"former", "new"}, announcedRules(f))
+		require.Less(t, s.checks.Load()-checksBefore, int64(20), "the waiting costs nothing")
+		require.Less(t, <-silence, time.Second)
 	})
 }
 
-func TestModuleThatNeverArrivesDelaysOnlyTheFirstDeviceOfItsTable(t *testing.T) {
+func TestModuleThatNeverArrivesDelaysItsTableOnceWhileThatIsFollowed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
 		r.create("other")
@@ -78,6 +83,9 @@ func TestModuleThatNeverArrivesDelaysOnlyTheFirstDeviceOfItsTable(t *testing.T) 
 			return time.Since(began)
 		}
 		require.Less(t, waitOf("other"), time.Second)
+		began := time.Now()
+		r.open(feed.Request{Tables: feed.Selection{"t"}}).Sync()
+		require.Less(t, time.Since(began), time.Second, "a replica needs no rules")
 		require.InDelta(t, 10, waitOf("t").Seconds(), 1)
 		require.Less(t, waitOf("t"), time.Second)
 	})

@@ -25,7 +25,8 @@
 // A device shares the ring buffer, but is woken only for batches that have some of its keys, and gets only
 // those (device*.go). The entries of a prefix are compressed once for all its devices.
 // Its comparisons take turns of their own (catchup_compare.go). It fetches large entries
-// beside its feed (device_large.go). Its request may include its first sync (device_opening.go).
+// beside its feed (device_large.go). Its request may include its first sync (device_opening.go). Its syncs wait while the
+// core does not know the rules of a table's plugin (device_rules.go).
 //
 // A step also makes the patches of large values, once for all replicas (patches*.go). It encodes only the forms of
 // an entry that some connection can get (reader_section.go).

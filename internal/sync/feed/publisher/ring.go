@@ -198,6 +198,7 @@ func (r *ring) add(b *batch, isRegular bool) (isIdle bool) {
 	r.active = slices.DeleteFunc(r.active, func(c *connection) bool { return r.maybeParkLocked(c, now) })
 	r.trimLocked(r.lowestPositionLocked())
 	for _, c := range r.active {
+		c.excuseSilenceLocked(now)
 		sendsNow := isRegular || isFirstChange && c.device != nil
 		if c.isDueLocked(b, sendsNow, now) {
 			signal(c.wake)
