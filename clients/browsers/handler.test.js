@@ -125,7 +125,7 @@ test("a page downloads a table's plugin, and has it after a reload without a net
     globalThis.store = await (await import("kvnode/offline")).open({ url, tables: ["docs"] });
   };
   await page.evaluate(openStore, node.url);
-  await expectIn(page, () => globalThis.store.handlers.has("shop"), true);
+  await page.evaluate(() => globalThis.store.sync());
   node.process.kill("SIGKILL");
   await page.reload();
   await page.evaluate(openStore, node.url);

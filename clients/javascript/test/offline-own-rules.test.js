@@ -152,7 +152,7 @@ async function saveTwice(table, first, second) {
 
 test("the plugin is downloaded once, serves after a reload offline, and follows the table", LIMIT, async (t) => {
   const { remote, browser } = await setUp("kept"), [first] = await openTab(t, browser, "kept");
-  await until(() => first.handlers.has("kept"));
+  await first.sync();
   await first.close();
   browser.goOffline();
   const [store, table] = await openTab(t, browser, "kept");
@@ -199,7 +199,7 @@ test("a download is repeated while the node lacks the module", LIMIT, async (t) 
   const notReady = () => Response.json({ code: "not_ready", message: "not yet" }, { status: 503 });
   browser.download = (send) => browser.numDownloads < 3 ? notReady() : send();
   const [store] = await openTab(t, browser, "late");
-  await until(() => store.handlers.has("late"));
+  await store.sync();
   assert.deepEqual([browser.numDownloads, store.status().warnings], [3, []]);
 });
 
@@ -322,6 +322,17 @@ test("an open page drops a setting that its table no longer has", LIMIT, async (
   await table.save(form, { items: [] });
   await table.save(form, { items: [{ id: 1, n: 1 }] });
   assert.deepEqual((await table.get("k")).json(), { items: [{ id: 1, n: 1 }] });
+});
+
+test("a plugin's former version does not merge while the new one is missing", LIMIT, async (t) => {
+  t.mock.method(console, "warn", () => {});
+  const { remote, browser } = await setUp("outdated"), [store, table] = await openTab(t, browser, "outdated");
+  await store.sync();
+  browser.download = () => Response.json({ code: "forbidden", message: "no" }, { status: 403 });
+  await remote.setHandler((await client.installPlugin("outdated", rulesPlugin({ "/n": "min" }))).sha256);
+  await assert.rejects(store.sync(), { code: "handler_missing" });
+  browser.goOffline();
+  assert.equal(await saveTwice(table, -3, -1), 7);
 });
 
 test("a page stops waiting for a plugin that its table no longer runs", LIMIT, async (t) => {

@@ -179,7 +179,7 @@ export class HandlerLoads {
     }
     const onTrap = (/** @type {unknown} */ error) => this.#warn("handler_failed", name, `has failed (${error})`);
     const handler = await loadHandler(name, { module, onTrap });
-    this.#handlers.set(hash ?? name, handler).set(name, handler);
+    this.#handlers.set(hash ?? name, handler);
     setWarnings(status().warnings.filter((warning) => warning.handler !== name));
     await onLoaded().catch(() => {}); // each later change of a key tries again
   }

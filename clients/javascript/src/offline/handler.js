@@ -77,8 +77,8 @@ function isPacked(name) {
 }
 
 /**
- * Returns the loaded handler of a table. It may be another version than the nodes run.
- * @param {Map<string, Handler>} handlers By their names. The downloaded ones are also there by their hashes.
+ * Returns the loaded handler of a table. One that is built in or given may be another version than the nodes run.
+ * @param {Map<string, Handler>} handlers The downloaded ones by their hashes, and the others by their names.
  * @param {{handler: string, handlerHash: string} | undefined} table
  */
 export function handlerOf(handlers, table) {

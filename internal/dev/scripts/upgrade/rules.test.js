@@ -101,7 +101,6 @@ test("a page of the release merges with the plugin, and its edits count once", a
 
 test("today's page merges with it in the same database", async () => {
   const tab = await openTab("today", network);
-  await expectIn(tab, () => store.handlers.has("shop"), true);
   assert.equal(await playRound(tab, network, "new page"), 2);
   await tab.close();
 });
