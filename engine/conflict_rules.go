@@ -40,7 +40,7 @@ func (l *loader) compiled(sha string) LoadedHandler {
 }
 
 // loadRulesOf compiles an entry's module if it has rules, which the description of the overlaps needs. After a restart,
-// a rule such as {"/lines": "key:sku"} would otherwise be unknown. It returns nil if the module has no rules, has been
+// a rule such as {"/lines": "id:sku"} would otherwise be unknown. It returns nil if the module has no rules, has been
 // removed, or cannot run now.
 func (sh *sharedState) loadRulesOf(ctx context.Context, entry kv.Conflict) LoadedHandler {
 	if !sh.loader.sectionsOf(entry.SHA256).hasRules {

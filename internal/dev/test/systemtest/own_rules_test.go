@@ -44,17 +44,20 @@ func TestAConflictIsDescribedByAllRulesOfItsTableRightAfterARestart(t *testing.T
 	ctx, cfg := testContext(t), local(t, "a")
 	cfg.DataDir = t.TempDir()
 	n := open(t, cfg)
-	mergeByRules(t, n, rulesplugin.WithoutConfig(rulesplugin.Module(`{"/*/n":"sum"}`)), `{"":"id:sku"}`,
-		`[{"sku":1,"n":10,"x":0},{"sku":2,"n":10,"x":0}]`, `[{"sku":2,"n":11,"x":1}]`, `[{"sku":1,"n":10,"x":0},{"sku":2,"n":12,"x":2}]`)
-	awaitSum(t, `[{"sku":2,"n":13,"x":2}]`, n)
+	mergeByRules(t, n, rulesplugin.WithoutConfig(rulesplugin.Module(`{"/*/parts":"id:part"}`)), `{"":"id:sku"}`,
+		`[{"sku":1},{"sku":2,"parts":[{"part":1},{"part":2,"x":0}]}]`, `[{"sku":2,"parts":[{"part":2,"x":1}]}]`,
+		`[{"sku":1},{"sku":2,"parts":[{"part":1},{"part":2,"x":2}]}]`)
+	awaitSum(t, `[{"sku":2,"parts":[{"part":2,"x":2}]}]`, n)
 	id := must(n.Get(ctx, "sums", "k")).Conflict
-	require.Equal(t, "/1/x", must(n.Conflict(ctx, id)).Details[0].Base.At)
+	require.Equal(t, "/1/parts/1/x", must(n.Conflict(ctx, id)).Details[0].Base.At)
 
-	must(n.AlterTable(ctx, "sums", kv.TableOptions{Handler: "json-merge"})) // so that nothing else compiles the plugin
+	// The conflict ends, and the table gets another handler, so that nothing else compiles the plugin.
+	must(n.Put(ctx, "sums", oneKey("k", "[]")))
+	must(n.AlterTable(ctx, "sums", kv.TableOptions{Handler: "json-merge"}))
 	require.NoError(t, n.Close(ctx))
 	n = open(t, cfg)
 	require.NoError(t, n.AwaitReady(ctx))
-	require.Equal(t, "/1/x", must(n.Conflict(ctx, id)).Details[0].Base.At)
+	require.Equal(t, "/1/parts/1/x", must(n.Conflict(ctx, id)).Details[0].Base.At)
 }
 
 // The plugin is the sample of the format, so it has the copy of json-merge that it was first linked with.
