@@ -32,7 +32,7 @@ func (c slowCompiler) Check(ctx context.Context, _ []byte, l kv.Limits) (engine.
 }
 
 func (c slowCompiler) Load(ctx context.Context, _ []byte, l kv.Limits) (engine.LoadedHandler, error) {
-	time.Sleep(time.Minute)
+	<-time.After(time.Minute) // in virtual time
 	if c.err != nil {
 		return nil, c.err
 	}

@@ -11,11 +11,12 @@ import (
 	"github.com/kvnode/kvnode/internal/sync/feed"
 )
 
-func (c *fakeCore) describeHandler(table string, a feed.FullAccess) {
+// describeHandler changes the table t.
+func (c *fakeCore) describeHandler(a feed.FullAccess) {
 	c.change(func() {
-		t := c.tables[table]
+		t := c.tables["t"]
 		t.Access = a.AsAccess()
-		c.tables[table] = t
+		c.tables["t"] = t
 	})
 }
 
@@ -36,8 +37,8 @@ func TestFirstAnswerToADeviceFollowsThePluginsRules(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := newRig(t)
-				r.describeHandler("t", feed.FullAccess{IsIncomplete: true})
-				time.AfterFunc(4*time.Second, func() { r.describeHandler("t", feed.FullAccess{RunRules: "new"}) })
+				r.describeHandler(feed.FullAccess{IsIncomplete: true})
+				time.AfterFunc(4*time.Second, func() { r.describeHandler(feed.FullAccess{RunRules: "new"}) })
 				began := time.Now()
 				f := r.shop().open(feed.Request{Tables: feed.Selection{"t"}, Opening: opening})
 				if opening == nil {
@@ -55,14 +56,14 @@ func TestFirstAnswerToADeviceFollowsThePluginsRules(t *testing.T) {
 func TestSyncAfterAnActivationBringsTheNewRulesAndNoneBetween(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
-		r.describeHandler("t", feed.FullAccess{RunRules: "former"})
+		r.describeHandler(feed.FullAccess{RunRules: "former"})
 		s := r.shop()
 		f, _ := s.follow()
-		r.describeHandler("t", feed.FullAccess{IsIncomplete: true})
+		r.describeHandler(feed.FullAccess{IsIncomplete: true})
 		silence := make(chan time.Duration, 1)
 		time.AfterFunc(8*time.Second, func() {
 			silence <- r.publisher.Devices()[0].Silence
-			r.describeHandler("t", feed.FullAccess{RunRules: "new"})
+			r.describeHandler(feed.FullAccess{RunRules: "new"})
 		})
 		checksBefore := s.checks.Load()
 		f.Sync()
@@ -76,7 +77,7 @@ func TestModuleThatNeverArrivesDelaysItsTableOnceWhileThatIsFollowed(t *testing.
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
 		r.create("other")
-		r.describeHandler("t", feed.FullAccess{IsIncomplete: true})
+		r.describeHandler(feed.FullAccess{IsIncomplete: true})
 		waitOf := func(table string) time.Duration {
 			began := time.Now()
 			r.shop().open(feed.Request{Tables: feed.Selection{table}}).Sync()
