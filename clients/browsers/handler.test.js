@@ -12,7 +12,7 @@ import { exampleModule, killAll, repositoryFile, startNode } from "../../interna
 import {
   BUILT_IN_RULES, compareAllModes, greedyPlugin, outcomesAtDevice, randomMerges, realJSONMerges, rulesPlugin,
 } from "../javascript/test/own-rules.js";
-import { Browser, eventually, expectIn } from "./browser.js";
+import { Browser, eventually } from "./browser.js";
 import { startSite } from "./site.js";
 
 const BUILT_IN = { jsonmerge: "json-merge", textmerge: "text-merge" };
