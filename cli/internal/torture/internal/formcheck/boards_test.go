@@ -102,3 +102,34 @@ func TestAMoveThatIsTakenBackNeedsNoReportOnlyIfItWasOffline(t *testing.T) {
 		}
 	}
 }
+
+func TestAMoveNeedsNoReportOnlyIfAnEarlierRemovalHasSeenTheCardWhereItEndsUp(t *testing.T) {
+	const (
+		movesCToDone  = `"done":\[{"id":"c".*"todo":\[\]`
+		movesCToDoing = `"doing":\[{"id":"c".*"todo":\[\]`
+		removesDone   = `^{"doing":\[{"id":"a"[^{]*"done":\[\],"todo":\[{"id":"c"[^{]*$`
+	)
+	withCInDone := strings.NewReplacer("done", "todo", "todo", "done").Replace(formcheck.InitialBoard)
+	for name, c := range map[string]struct {
+		moves       []string
+		needsReport bool
+	}{
+		"to the lane that was seen":       {[]string{movesCToDone}, false},
+		"to another lane":                 {[]string{movesCToDoing}, true},
+		"and another person moves it too": {[]string{movesCToDone, movesCToDone}, false},
+		"but another person's move wins":  {[]string{movesCToDone, movesCToDoing}, true},
+	} {
+		b := formcheck.NewBoards([]string{"k"})
+		edit := func(shown, person, pattern string) string {
+			value, err := b.Edit("k", shown, formcheck.Author{Person: person}, rand.New(rand.NewPCG(firstEdit(t, pattern), 0)))
+			require.NoError(t, err)
+			return value
+		}
+		removed := edit(withCInDone, "ben", removesDone)
+		edit(formcheck.InitialBoard, "anna", c.moves[0])
+		for _, move := range c.moves[1:] {
+			edit(formcheck.InitialBoard, "", move)
+		}
+		require.Equal(t, c.needsReport, strings.Contains(strings.Join(b.Check("k", removed), ""), "is not told"), name)
+	}
+}

@@ -143,11 +143,25 @@ func (h *cardHistory) isLost(index int, result *cardChange) bool {
 	case c.cancelsSave:
 		// Anna moves a card offline, and puts it back at once. Her device sends neither save, so she has nothing to lose.
 		return false
+	case h.isRemovedAsMoved(index):
+		// Ben removes a card from "done" offline. Carl moves it away, and Anna moves it back. Ben has removed it where she
+		// wanted it, so the merge has nothing to choose.
+		return false
 	case result == nil:
 		// Anna has removed the card in one form, and changes it in another. Her device may combine the two.
 		return !slices.ContainsFunc(h.ofKind(removesCard), func(r *cardChange) bool { return r.Person == c.Person })
 	}
 	return c.kind == setsDue && result.seen.Due != c.after.Due || c.kind == movesCard && result.from != c.to
+}
+
+// isRemovedAsMoved reports whether the change with an index is a move to the lane in which a remover has seen the card, and
+// no later move leads elsewhere. Only a lane can come back like that, since each due date and each vote is unique.
+func (h *cardHistory) isRemovedAsMoved(index int) bool {
+	c := h.changes[index]
+	hasSeenLane := func(removal *cardChange) bool { return removal.from == c.to }
+	leadsElsewhere := func(later *cardChange) bool { return later.kind == movesCard && later.to != c.to }
+	return c.kind == movesCard && slices.ContainsFunc(h.ofKind(removesCard), hasSeenLane) &&
+		!slices.ContainsFunc(h.changes[index+1:], leadsElsewhere)
 }
 
 // mayHaveSeen reports whether the form of a change has shown what an earlier one has made.
