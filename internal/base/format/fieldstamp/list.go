@@ -29,7 +29,7 @@ const (
 	kindBits    = 8
 )
 
-// Stamps decodes the stamps that a handler gets, without their writers.
+// Stamps decodes the stamps without their writers, apart from those of the kind Edited.
 func (l List) Stamps() []Stamp { return l.appendPlain(nil) }
 
 // IsFull reports whether the list may have dropped stamps for lack of room.
@@ -93,7 +93,8 @@ func (u *Union) AddEditBy(by Author, changes []Change, time, earliest clock.Time
 }
 
 // List returns the newest stamp of each place. If those are too many, it drops first additions and removals, and then
-// the oldest. It is empty if no version had stamps and there is no edit.
+// the oldest. In the room that is left, it keeps those of other writers who have made the same change. It is empty if no
+// version had stamps and there is no edit.
 func (u *Union) List() List { return u.encode(true) }
 
 // ListForHandler is List without the writers.
@@ -105,9 +106,14 @@ func (u *Union) encode(withWriters bool) List {
 	}
 	u.stamps = slices.DeleteFunc(u.stamps, func(s Stamp) bool { return s.Time < u.since })
 	slices.SortFunc(u.stamps, byPlaceAndNewest)
+	repeats := repeatsIn(u.stamps)
 	u.stamps = slices.CompactFunc(u.stamps, supersede)
 	stamps, edited := cutEdited(u.stamps)
 	stamps = mostImportant(stamps, maxListed)
+	if withWriters && len(repeats) > 0 {
+		stamps = slices.Concat(stamps, mostImportant(repeats, maxListed-len(stamps)))
+		slices.SortFunc(stamps, byPlaceAndNewest)
+	}
 	b := binary.BigEndian.AppendUint64(make([]byte, 0, headerBytes+len(stamps)*stampBytes), uint64(u.since))
 	for _, s := range stamps {
 		for _, n := range [...]uint64{s.Place, s.Value, uint64(s.Time), uint64(s.Time-s.Earliest)<<kindBits | uint64(s.Kind)} {

@@ -7,6 +7,8 @@ package fieldstamp
 //	edited   for each stamp of the kind Edited: place, time (8 bytes each), actor (4), counter (6), name (1)
 //	count    the number of the other stamps (1 byte)
 //
+// Its stamps may have a place several times, the newest first; see repeatsIn.
+//
 // Release 0.4.0 cannot read that, so a node names writers only once all members can.
 
 import (
@@ -60,6 +62,25 @@ func (s Stamp) Describes(c Change) bool {
 		return s.Kind == c.Kind
 	}
 	return s.Value == c.Value || s.Value == ^c.Value
+}
+
+// repeatsIn returns, of sorted stamps, one for each further writer who has made the newest change of a place, with no other
+// change in between. Anna and Carl have both moved a card to one lane, so both must be told if that is lost.
+func repeatsIn(sorted []Stamp) (repeats []Stamp) {
+	sorted, _ = cutEdited(sorted)
+	newest, isUnbroken := 0, false
+	for i, s := range sorted {
+		if i == 0 || s.Place != sorted[newest].Place {
+			newest, isUnbroken = i, true
+			continue
+		}
+		isUnbroken = isUnbroken && s.Change == sorted[newest].Change
+		isOfSameWriter := func(newer Stamp) bool { return newer.Writer == s.Writer }
+		if isUnbroken && isNamed(s) && !slices.ContainsFunc(sorted[newest:i], isOfSameWriter) {
+			repeats = append(repeats, s)
+		}
+	}
+	return repeats
 }
 
 // WithWriters decodes all stamps, also those of the kind Edited.

@@ -28,7 +28,7 @@ func writersIn(l fieldstamp.List) (all []string) {
 func TestAFieldHasItsLastWriterAndASumAllOfThem(t *testing.T) {
 	t.Parallel()
 	due, votes := fieldstamp.Change{Place: 1, Value: 7}, fieldstamp.Change{Place: 2, Kind: fieldstamp.Edited}
-	l := editedBy("", "anna", 10, due, votes)
+	l := editedBy("", "anna", 10, fieldstamp.Change{Place: 1, Value: 6}, votes)
 	l = editedBy(l, "ben", 11, due, votes)
 	l = editedBy(l, "anna", 12, votes)
 	l = editedBy(l, "", 13, votes, fieldstamp.Change{Place: 3})
@@ -40,6 +40,30 @@ func TestAFieldHasItsLastWriterAndASumAllOfThem(t *testing.T) {
 	anonymous := editedBy(editedBy("", "", 11, due), "", 13, fieldstamp.Change{Place: 3})
 	require.Equal(t, anonymous, u.ListForHandler(), "writers decide no merge")
 	require.Equal(t, anonymous.Stamps(), l.Stamps())
+}
+
+func TestAFieldHasAllWritersOfItsLastChange(t *testing.T) {
+	t.Parallel()
+	monday, tuesday := fieldstamp.Change{Place: 1, Value: 1}, fieldstamp.Change{Place: 1, Value: 2}
+	l := editedBy("", "dan", 9, monday)
+	l = editedBy(l, "eve", 10, tuesday)
+	for i, writer := range []string{"anna", "", "carl", "anna", ""} {
+		l = editedBy(l, writer, clock.Timestamp(11+i), monday)
+	}
+	require.Equal(t, []string{"1:@15", "1:anna@14", "1:carl@13"}, writersIn(l))
+	require.Equal(t, []string{"1:ben@16"}, writersIn(editedBy(l, "ben", 16, tuesday)))
+
+	var u fieldstamp.Union
+	u.AddVersion(l, 15)
+	require.Equal(t, editedBy("", "", 15, monday), u.ListForHandler(), "writers decide no merge")
+
+	others := make([]fieldstamp.Change, 127)
+	for i := range others {
+		others[i].Place = uint64(2 + i)
+	}
+	full := writersIn(editedBy(l, "", 5, others...))
+	require.Len(t, full, 128)
+	require.Equal(t, []string{"1:@15", "2:@5"}, full[:2], "the further writers displace no other place")
 }
 
 func TestAListNamesItsNewestWritersWithinItsBound(t *testing.T) {

@@ -182,11 +182,17 @@ func TestEachOfTwoPeopleWhoHaveMadeTheSameChangeIsTold(t *testing.T) {
 	cases := map[string]struct{ same, ofBen []string }{
 		"date and date": {date, []string{`"Mon"`, `"Fri"`}}, "date and removal": {date, removal}, "move and removal": {move, removal},
 	}
+	for key, c := range maps.Clone(cases) {
+		cases["settled "+key] = c
+	}
 	m.createBoard(n, slices.Collect(maps.Keys(cases))...)
 	for key, c := range cases {
 		anna, ben, carl := m.form(n, "anna", key), m.form(n, "ben", key), m.form(n, "carl", key)
 		anna(c.same...)
 		carl(c.same...)
+		if strings.HasPrefix(key, "settled") { // Dan's version replaces both of theirs
+			m.form(n, "dan", key)(`"votes":0`, `"votes":1`)
+		}
 		ben(c.ofBen...)
 		for _, user := range []string{"anna", "carl"} {
 			told := m.told(n, user, key)
