@@ -63,7 +63,7 @@ func TestAFieldHasAllWritersOfItsLastChange(t *testing.T) {
 	}
 	full := writersIn(editedBy(l, "", 5, others...))
 	require.Len(t, full, 128)
-	require.Equal(t, []string{"1:@15", "2:@5"}, full[:2], "the further writers displace no other place")
+	require.Equal(t, []string{"1:@15", "2:@5"}, full[:2], "the further writers take the room of no other place")
 }
 
 func TestAListNamesItsNewestWritersWithinItsBound(t *testing.T) {
