@@ -29,7 +29,7 @@ const (
 	kindBits    = 8
 )
 
-// Stamps decodes the stamps without their writers, apart from those of the kind Edited.
+// Stamps decodes all stamps but those of the kind Edited, without their writers.
 func (l List) Stamps() []Stamp { return l.appendPlain(nil) }
 
 // IsFull reports whether the list may have dropped stamps for lack of room.
