@@ -220,7 +220,8 @@ func (sh *sharedState) entry(id string, x extent) (_ kv.Conflict, isLoaded, ok b
 	}
 	if x == withDetails && !hasReference(entry) && !hasReference(kv.Conflict{Versions: entry.Edits}) {
 		sh.nameAuthors(&entry)
-		describeOverlaps(&entry, sh.loader.loadedRules(entry.SHA256, entry.Config))
+		rules, _ := sh.loader.loadedRules(entry.SHA256, entry.Config)
+		describeOverlaps(&entry, rules)
 	} else {
 		entry.Details, entry.Edits = nil, nil
 	}

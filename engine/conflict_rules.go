@@ -17,14 +17,14 @@ func rulesOf(loaded LoadedHandler) string {
 	return ""
 }
 
-// loadedRules is rulesOf for a module in a table with a configuration, if the module has been compiled.
-func (l *loader) loadedRules(sha, config string) string {
+// loadedRules is rulesOf for a module in a table with a configuration. They are not known until the module has been compiled.
+func (l *loader) loadedRules(sha, config string) (rules string, isKnown bool) {
 	loaded := l.compiled(sha)
 	if loaded == nil {
-		return ""
+		return "", false
 	}
-	loaded, _ = configured(loaded, config) // one that takes no configuration has no rules
-	return rulesOf(loaded)
+	loaded, err := configured(loaded, config)
+	return rulesOf(loaded), err == nil
 }
 
 // compiled returns a module if it has been compiled, and otherwise nil.

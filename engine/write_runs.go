@@ -18,32 +18,28 @@ func mergesRuns(module []byte) bool {
 	return wasmsection.FindExport(ownrules.Merger(module), "merge_runs") != nil
 }
 
-// RunRules returns the configuration of json-merge in a table whose pages may write runs, and otherwise "". It is for
-// package kvnode.
-func RunRules(e *Engine, table string) string {
-	sh := e.shared
-	t, err := sh.store.table(table)
-	if err != nil || !sh.store.understands(level17) {
-		return ""
-	}
-	handler, _ := sh.store.handler(t)
-	rules, isKnown := sh.loader.jsonMergeRules(handler)
-	if !isKnown || !sh.loader.sectionsOf(handler.SHA256).mergesRuns {
-		return ""
-	}
-	return cmp.Or(rules, "{}")
-}
-
-// AwaitsRules reports whether this node does not know the rules of a table's handler yet, because its module has not
-// arrived, or is a plugin with rules that has not been compiled. It is for package kvnode.
-func AwaitsRules(e *Engine, table string) bool {
+// RunRules returns the configuration of json-merge in a table whose pages may write runs, and otherwise "". isAwaited says
+// that this node does not know the rules of the table's handler yet. It is for package kvnode.
+func RunRules(e *Engine, table string) (rules string, isAwaited bool) {
 	sh := e.shared
 	t, err := sh.store.table(table)
 	if err != nil {
-		return false
+		return "", false
 	}
 	handler, hasHandler := sh.store.handler(t)
-	if willLoad := hasHandler && !handler.Disabled && handler.Rewriter == sh.loader.rewriter(); !willLoad {
+	if hasHandler && sh.awaitsRules(handler) {
+		return "", true
+	}
+	rules, isKnown := sh.loader.jsonMergeRules(handler)
+	if !isKnown || !sh.store.understands(level17) || !sh.loader.sectionsOf(handler.SHA256).mergesRuns {
+		return "", false
+	}
+	return cmp.Or(rules, "{}"), false
+}
+
+// awaitsRules reports whether a handler's module has not arrived, or is a plugin with rules that has not been compiled.
+func (sh *sharedState) awaitsRules(handler catalogue.Handler) bool {
+	if willLoad := !handler.Disabled && handler.Rewriter == sh.loader.rewriter(); !willLoad {
 		return false
 	}
 	if !sh.store.hasModule(handler.SHA256) {
@@ -61,12 +57,7 @@ func (l *loader) jsonMergeRules(handler catalogue.Handler) (rules string, isKnow
 	sections := l.sectionsOf(handler.SHA256)
 	switch {
 	case sections.hasRules:
-		loaded := l.compiled(handler.SHA256)
-		if loaded == nil {
-			return "", false
-		}
-		loaded, err := configured(loaded, handler.Config)
-		return rulesOf(loaded), err == nil
+		return l.loadedRules(handler.SHA256, handler.Config)
 	case sections.mergesRuns: // it has been installed under another name
 		return handler.Config, true
 	}

@@ -22,15 +22,20 @@ func TestPagesWriteRunsOnceAllMembersAndTheHandlerKnowThem(t *testing.T) {
 		a := c.Node("a")
 		_, err := a.CreateTable(t.Context(), "carts", kv.TableOptions{})
 		require.NoError(t, err)
+		runRules := func() string {
+			rules, isAwaited := engine.RunRules(a.Engine, "carts")
+			require.False(t, isAwaited)
+			return rules
+		}
 		activateAs(t, a, "new", exportsRuns)
-		require.Empty(t, engine.RunRules(a.Engine, "carts"))
+		require.Empty(t, runRules())
 
 		c.Crash("c")
 		require.NoError(t, c.Start("c").AwaitReady(t.Context()))
 		c.Pass(time.Minute)
-		require.Equal(t, "{}", engine.RunRules(a.Engine, "carts"))
+		require.Equal(t, "{}", runRules())
 
 		activateAs(t, a, "old", exportsCheck)
-		require.Empty(t, engine.RunRules(a.Engine, "carts"))
+		require.Empty(t, runRules())
 	})
 }

@@ -72,10 +72,10 @@ func (s Source) Tables() ([]feed.Table, error) {
 			tables[i].Access.SendTime = engine.SendTime(s.Engine, t.Name)
 			if !t.Active.Disabled {
 				tables[i].Access.HandlerSHA256 = t.Active.SHA256
-				awaitsRules := engine.AwaitsRules(s.Engine, t.Name) // before RunRules, since the wait may end between the two
+				runRules, awaitsRules := engine.RunRules(s.Engine, t.Name)
 				tables[i].Access = feed.FullAccess{
 					Access: tables[i].Access, HandlerHasRules: t.Active.HasRules, RemovalsWin: t.Active.RemovalsWin,
-					RunRules: engine.RunRules(s.Engine, t.Name), HandlerLimits: limitsForDevices(t.Active), IsIncomplete: awaitsRules,
+					RunRules: runRules, HandlerLimits: limitsForDevices(t.Active), IsIncomplete: awaitsRules,
 				}.AsAccess()
 			}
 		}
