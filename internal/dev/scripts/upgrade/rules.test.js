@@ -7,6 +7,7 @@
 /* global store */
 
 import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
 import { once } from "node:events";
 import { readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -101,6 +102,8 @@ test("a page of the release merges with the plugin, and its edits count once", a
 
 test("today's page merges with it in the same database", async () => {
   const tab = await openTab("today", network);
+  const hash = createHash("sha256").update(module).digest("hex");
+  await expectIn(tab, (hash) => store.handlers.has(hash), true, hash);
   assert.equal(await playRound(tab, network, "new page"), 2);
   await tab.close();
 });

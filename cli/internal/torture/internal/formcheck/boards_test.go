@@ -81,8 +81,9 @@ func TestACardMustHaveAllItsVotes(t *testing.T) {
 	require.Contains(t, strings.Join(b.Check("k", strings.Replace(value, `{"id":"a","due":"","votes":2}`, "", 1)), ""), "it is missing")
 }
 
+const movesCToDone = `"done":\[{"id":"c".*"todo":\[\]`
+
 func TestAMoveThatIsTakenBackNeedsNoReportOnlyIfItWasOffline(t *testing.T) {
-	const movesCToDone = `"done":\[{"id":"c".*"todo":\[\]`
 	for _, isOffline := range []bool{true, false} {
 		anna := formcheck.Author{Person: "anna", IsOffline: isOffline}
 		for seed := uint64(0); ; seed++ {
@@ -105,7 +106,6 @@ func TestAMoveThatIsTakenBackNeedsNoReportOnlyIfItWasOffline(t *testing.T) {
 
 func TestAMoveNeedsNoReportOnlyIfAnEarlierRemovalHasSeenTheCardWhereItEndsUp(t *testing.T) {
 	const (
-		movesCToDone  = `"done":\[{"id":"c".*"todo":\[\]`
 		movesCToDoing = `"doing":\[{"id":"c".*"todo":\[\]`
 		removesDone   = `^{"doing":\[{"id":"a"[^{]*"done":\[\],"todo":\[{"id":"c"[^{]*$`
 	)
