@@ -182,6 +182,72 @@ func priceChangedBack(l *lamp) {
 	l.is(`{"n":100,"note":1,"price":0}`)
 }
 
+func TestChangeBackWinsAgainstAnEditSinceItsRead(t *testing.T) {
+	playWithLamps(t, changedBackAroundAnOfflineEdit, changedBackAroundALateSave, changedBackAroundASecondSave,
+		changedBackAroundAnEditAtAnotherNode, changedBackBeforeAnOfflineEdit, ownRetryAfterACorrection)
+}
+
+func changedBackAroundAnOfflineEdit(l *lamp) {
+	l.set("a", "price", 1)
+	between := l.offline(l.first, "price", 2)
+	l.set("a", "price", 0)
+	l.c.Converge()
+	l.deliver(between)
+	l.is(`{"n":100,"note":0,"price":0}`)
+}
+
+func changedBackAroundALateSave(l *lamp) {
+	l.set("a", "price", 1)
+	seen := l.read("a")
+	l.save("a", l.first, "price", 2)
+	l.put("a", l.changed(seen, "price", 0), kv.WithContext(seen.Context))
+	l.is(`{"n":100,"note":0,"price":0}`)
+}
+
+// The form has read nothing since its first save, which was merged with another.
+func changedBackAroundASecondSave(l *lamp) {
+	l.set("a", "n", 99)
+	form := l.save("a", l.first, "note", 1)
+	l.set("a", "price", 1)
+	seen := l.read("a")
+	l.put("a", l.changed(form, "price", 2), kv.WithContext(form.Context))
+	l.put("a", l.changed(seen, "price", 0), kv.WithContext(seen.Context))
+	l.is(`{"n":99,"note":1,"price":0}`)
+}
+
+func changedBackAroundAnEditAtAnotherNode(l *lamp) {
+	l.split()
+	l.set("a", "price", 1)
+	l.set("b", "price", 2)
+	l.set("a", "price", 0)
+	l.is(`{"n":100,"note":0,"price":0}`)
+}
+
+func changedBackBeforeAnOfflineEdit(l *lamp) {
+	l.set("a", "price", 1)
+	l.set("a", "price", 0)
+	l.deliver(l.offline(l.first, "price", 2))
+	l.is(`{"n":100,"note":0,"price":2}`)
+}
+
+// The form's last read of the edits of others is older than its save of the price. Its correction has still seen that save.
+func ownRetryAfterACorrection(l *lamp) {
+	l.set("a", "n", 99)
+	form := l.save("a", l.first, "note", 1)
+	l.c.Converge()
+	once := kv.WithCallOptions(l.t.Context(), kv.CallOptions{IdempotencyKey: "own price"})
+	items := []kv.KV{{Key: l.key, Value: l.changed(form, "price", 1)}}
+	l.split()
+	saved, err := l.c.Node("a").Put(once, "carts", items, kv.WithContext(form.Context))
+	require.NoError(l.t, err)
+	l.put("a", l.changed(kv.Entry{Value: items[0].Value}, "price", 2), kv.WithContext(saved.Contexts[0]))
+	l.c.Pass(time.Second)
+	_, err = l.c.Node("b").Put(once, "carts", items, kv.WithContext(form.Context))
+	require.NoError(l.t, err)
+	l.set("b", "n", 98)
+	l.is(`{"n":98,"note":1,"price":2}`)
+}
+
 func deviceWithASlowClock(l *lamp) {
 	l.set("a", "note", 1)
 	l.set("a", "price", 1)

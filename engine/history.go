@@ -242,7 +242,7 @@ func (s historySource) Stamper(ctx context.Context, h *history.Table, undone *hi
 
 func (s historyStamper) Handler(stamps history.Stamps) history.Handler { return s.handler(stamps) }
 
-func (s historyStamper) StampsOf(e *history.Edit, read clock.Timestamp) (fieldstamp.List, error) {
+func (s historyStamper) StampsOf(e *history.Edit) (fieldstamp.List, error) {
 	changes, err := s.listChanges(e)
 	switch {
 	case errors.Is(err, fieldstamp.ErrNotListed):
@@ -250,11 +250,7 @@ func (s historyStamper) StampsOf(e *history.Edit, read clock.Timestamp) (fieldst
 	case err != nil:
 		return "", err
 	}
-	earliest := e.Time // each attempt of a device has the time of the edit
-	if e.Device == "" {
-		earliest = merge.EarliestAttempt(read, e.Accepted)
-	}
 	var stamps fieldstamp.Union
-	stamps.AddEdit(changes, e.Time, earliest)
+	stamps.AddEdit(changes, e.Time, e.Time) // the history keeps the first attempt at a write
 	return stamps.List(), nil
 }

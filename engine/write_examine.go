@@ -395,7 +395,8 @@ func (x *examination) expiryAsSibling() replica.Instant {
 // change returns what a plan needs to know about the client's edit.
 func (x *examination) change(ctx context.Context) merge.Edit {
 	sh, w, edit := x.engine.shared, &x.sent, x.stored.Edit
-	change := merge.Edit{Attempt: edit.Attempt, Base: x.base, Mark: edit.Mark, IsReadLost: edit.IsReadLost, LastRead: edit.LastRead}
+	change := merge.Edit{Attempt: edit.Attempt, Base: x.base, Mark: edit.Mark, IsReadLost: edit.IsReadLost}
+	change.ReadTime, change.LastRead = edit.ReadTime, edit.LastRead
 	if change.ID == (merge.ID{}) {
 		change.ID = hash128(w.Value) // it names the conflict in the journal
 	}

@@ -2,13 +2,16 @@ package merge
 
 // The record of a full read has its version vector. But a form that saves repeatedly names only its own previous write,
 // whose record may be gone, and some writes of a device name nothing. So the answer to such a write passes the client's
-// last read on in its context, and the next write has that in its notes. Only seen.go interprets it.
+// last read on in its context, and the next write has that in its notes. It says whose edits a removal has seen
+// (seen.go), and how new the base of a late edit is (stepOf).
 
 import (
 	"cmp"
 	"encoding/binary"
 	"io"
+	"math"
 	"slices"
+	"time"
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/internal/base/format/fieldstamp"
@@ -16,13 +19,15 @@ import (
 )
 
 // LastRead describes the last read in which a client has got the edits of others, or is "" if that is not known. It has
-// the time of the newest version in Unix milliseconds, and then the version vector with actors as in field stamps.
+// the time of the newest version in Unix milliseconds, and then the version vector with actors as in field stamps. In notes,
+// the time of the client's latest own write since then may follow, as the counter of ownWriteActor.
 type LastRead string
 
 const (
 	// maxLastReadBytes is what a context has room for. That is enough for about 30 actors.
 	maxLastReadBytes   = 255
 	actorOfOriginBytes = 4
+	ownWriteActor      = math.MaxUint32
 )
 
 // NewLastRead takes the time of the newest version that was read, which is 0 if there was none.
@@ -44,9 +49,9 @@ func JoinLastReads(reads []LastRead) LastRead {
 	var newest int64
 	var past originVector
 	for _, read := range reads {
-		time, vector := read.decode()
-		newest = max(newest, time)
-		for _, o := range vector {
+		decoded := read.decode()
+		newest = max(newest, decoded.newest)
+		for _, o := range decoded.past {
 			past = past.with(o)
 		}
 	}
@@ -56,7 +61,7 @@ func JoinLastReads(reads []LastRead) LastRead {
 func encodeLastRead(newest int64, past originVector) LastRead {
 	b := binary.AppendUvarint(make([]byte, 0, 64), uint64(newest))
 	for _, o := range past {
-		b = binary.AppendUvarint(binary.BigEndian.AppendUint32(b, o.Actor), o.Counter)
+		b = appendOrigin(b, o)
 	}
 	if len(b) > maxLastReadBytes {
 		return ""
@@ -64,13 +69,48 @@ func encodeLastRead(newest int64, past originVector) LastRead {
 	return LastRead(b)
 }
 
-func (r LastRead) decode() (newest int64, past originVector) {
-	p := varfield.NewParser([]byte(r), io.ErrUnexpectedEOF)
-	newest = int64(p.Number())
-	for len(p.Left()) > actorOfOriginBytes {
-		past = past.with(fieldstamp.Origin{Actor: binary.BigEndian.Uint32(p.Take(actorOfOriginBytes)), Counter: p.Number()})
+func appendOrigin(b []byte, o fieldstamp.Origin) []byte {
+	return binary.AppendUvarint(binary.BigEndian.AppendUint32(b, o.Actor), o.Counter)
+}
+
+// lastReadForNotes returns the last read of an edit, with the time of the client's own write if the edit continues from one.
+func (e *Edit) lastReadForNotes() LastRead {
+	newest, _ := binary.Uvarint([]byte(e.LastRead))
+	read := uint64(e.ReadTime.Time().UnixMilli())
+	if e.LastRead == "" || read <= newest {
+		return e.LastRead
 	}
-	return newest, past
+	return LastRead(appendOrigin([]byte(e.LastRead), fieldstamp.Origin{Actor: ownWriteActor, Counter: read}))
+}
+
+// timeOfBase returns a time that no write in the base of the edit follows, or 0 if that is not known.
+func (r LastRead) timeOfBase() clock.Timestamp {
+	decoded := r.decode()
+	latest := max(decoded.newest, decoded.ownWrite)
+	if latest == 0 {
+		return 0
+	}
+	return clock.TimestampOf(time.UnixMilli(latest+1)) - 1
+}
+
+// decodedRead is a LastRead. Its times are in Unix milliseconds.
+type decodedRead struct {
+	newest, ownWrite int64
+	past             originVector
+}
+
+func (r LastRead) decode() (d decodedRead) {
+	p := varfield.NewParser([]byte(r), io.ErrUnexpectedEOF)
+	d.newest = int64(p.Number())
+	for len(p.Left()) > actorOfOriginBytes {
+		o := fieldstamp.Origin{Actor: binary.BigEndian.Uint32(p.Take(actorOfOriginBytes)), Counter: p.Number()}
+		if o.Actor == ownWriteActor {
+			d.ownWrite = int64(o.Counter)
+		} else {
+			d.past = d.past.with(o)
+		}
+	}
+	return d
 }
 
 // originVector is a version vector with actors as in field stamps, sorted by them.

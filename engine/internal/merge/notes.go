@@ -189,7 +189,7 @@ func (s *Store) NotesFor(k *Key, e *Edit, d *Draft, v Version, isSettlement bool
 	}
 	leavesSibling := slices.ContainsFunc(k.Versions, func(v Version) bool { return !d.Replaces(v.Dot) })
 	if isOfOldRead := leavesSibling || len(d.record.Past) == 0; isOfOldRead && e.Overlaps == nil {
-		return notesWithLastRead(stamps.List(), e.LastRead, d.role)
+		return notesWithLastRead(stamps.List(), e.lastReadForNotes(), d.role)
 	}
 	return newNotes(stamps.List(), e.Overlaps.encode(), d.role)
 }
@@ -199,11 +199,11 @@ func (s *Store) earliestTime(k *Key, e *Edit, d *Draft, v Version) clock.Timesta
 	if e.Writer == Device { // each attempt has the time of the edit
 		return v.Time()
 	}
-	return EarliestAttempt(s.TimeOfRead(k, d), v.Stamp)
+	return earliestAttempt(s.TimeOfRead(k, d), v.Stamp)
 }
 
-// EarliestAttempt returns the earliest time at which a client can have sent a write, given that of what it has read.
-func EarliestAttempt(read, accepted clock.Timestamp) clock.Timestamp {
+// earliestAttempt returns the earliest time at which a client can have sent a write, given that of what it has read.
+func earliestAttempt(read, accepted clock.Timestamp) clock.Timestamp {
 	const window = clock.Timestamp(RepeatWindow) << 16
 	return max(read, accepted-min(window, accepted))
 }
@@ -249,10 +249,11 @@ func (s *Store) NotesOf(key string, current []Version, d clock.Dot) Notes {
 }
 
 // PlanOfChange returns the plan that applies a version without a record to the result of a key's versions. e has its base,
-// role, last read and changes, and the last value of a key that is absent.
+// role, reads and changes, and the last value of a key that is absent.
 func PlanOfChange(versions []Version, result, edited Version, e *Edit) Plan {
-	SetNotes(&edited, notesWithLastRead("", e.LastRead, e.Mark))
+	SetNotes(&edited, notesWithLastRead("", e.lastReadForNotes(), e.Mark))
 	p := PlanWithBase([]Version{result, edited}, Version{Value: e.Base})
+	p.steps[0].dateBaseByLastRead()
 	if e.Last != nil {
 		p.last = datedLast{Value{Bytes: e.Last}, e.LastTime}
 	}

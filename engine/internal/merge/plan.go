@@ -46,6 +46,8 @@ type step struct {
 	// last is the last value of the edit, if its role says that it has one.
 	last  datedLast
 	isRun bool
+	// isBaseDated says that the time of the base is that of the newest write in it, or later.
+	isBaseDated bool
 	// since and until are what the start and the end of a run contain.
 	since, until Vector
 	id           ID // zero for a run
@@ -324,11 +326,25 @@ func stepOf(r *Record) step {
 	}
 	if r.Rank.Class == Current {
 		s.base.Stamp = r.Rank.Stamp
+		// A partial write has only the rank of its parent, unless a restore has chosen that.
+		s.isBaseDated = !r.IsPartial || r.IsRestored()
 	}
+	s.dateBaseByLastRead()
 	if r.EditStamp != 0 { // the parent may have arrived after this edit was made
 		s.base.Stamp = min(s.base.Stamp, r.EditStamp-1)
 	}
 	return s
+}
+
+// dateBaseByLastRead dates the base of an edit whose rank cannot, if the edit has a last read.
+func (s *step) dateBaseByLastRead() {
+	if s.isBaseDated {
+		return
+	}
+	if time := NotesOf(s.edit).lastRead().timeOfBase(); time != 0 {
+		s.base.Stamp = min(time, s.edit.Time()-1)
+		s.isBaseDated = true
+	}
 }
 
 // addRun plans everything from start to end as one call. An edit in the run of which the result has

@@ -44,8 +44,9 @@ func (v Vector) coversOrigin(o fieldstamp.Origin) bool {
 type Rules struct {
 	// HidesDeletes lets a value win against a delete without a call of the handler.
 	HidesDeletes bool
-	// DatesLastByDelete gives a last value the time of its delete, as a member of version 0.4.0 does.
-	DatesLastByDelete bool
+	// HasOlderMember gives the results of a member of version 0.4.0. That dates a last value by its delete, and passes the
+	// same stamps to every call.
+	HasOlderMember bool
 }
 
 // Run carries out the plan. The result is Present or Absent. The errors are those of the handler, and
@@ -117,7 +118,7 @@ func (r runner) applyStep(result Version, last datedLast, s step) (Version, erro
 	}
 	// The stamps of the last value went with the delete, so those of the edit would make it win however old it is.
 	result.Value = last.value
-	if last.time != 0 && !r.rules.DatesLastByDelete {
+	if last.time != 0 && !r.rules.HasOlderMember {
 		// The office sets a price on Monday, and deletes the key on Wednesday. With the time of that delete, its price would
 		// win against a device's from Tuesday.
 		result.EditStamp = min(last.time, result.Time())
@@ -137,7 +138,7 @@ func (r runner) call(result, edit, base Version) (_ Version, err error) {
 		return result, ErrUnknownBase
 	}
 	older, newer := result.whole(), edit.whole()
-	stamps := Stamps{List: r.stamps, Edit: 2, IsRun: r.pending[0].isRun, read: edit, pending: r.pending}
+	stamps := Stamps{List: r.stampsOfStep(), Edit: 2, IsRun: r.pending[0].isRun, read: edit, pending: r.pending}
 	if stamps.IsRun {
 		stamps.read = base
 	}
@@ -167,6 +168,17 @@ func (r runner) call(result, edit, base Version) (_ Version, err error) {
 		merged.EditStamp = older.Time()
 	}
 	return merged, err
+}
+
+// stampsOfStep returns the stamps for the current step. The office closes a ticket at 10:00, an offline device puts it on hold
+// at 10:01, and the office reopens it at 10:02. By its earliest time alone, the reopening might be the late retry of a write
+// that the device has corrected. But the device's base is older than any attempt at it.
+func (r runner) stampsOfStep() fieldstamp.List {
+	s := &r.pending[0]
+	if !s.isBaseDated || r.rules.HasOlderMember {
+		return r.stamps
+	}
+	return r.stamps.ForEdit(s.base.Time(), s.edit.Time())
 }
 
 // hides reports whether a version is a tombstone that handlers never see.

@@ -35,8 +35,9 @@ type ancestryGap struct {
 func (s *Store) SeenBy(key string, call Stamps) Seen {
 	seen := Seen{writes: map[fieldstamp.Origin]bool{}, author: call.read.Author.Writer()}
 	if read := NotesOf(call.read).lastRead(); read != "" {
+		decoded := read.decode()
 		seen.hasLastRead = true
-		seen.newest, seen.past = read.decode()
+		seen.newest, seen.past = decoded.newest, decoded.past
 	}
 	for next := []clock.Dot{call.read.Dot}; len(next) > 0; next = next[1:] {
 		origin := fieldstamp.OriginOf(next[0])

@@ -30,8 +30,8 @@ const (
 
 // Stamper is a table's handler that uses field stamps.
 type Stamper interface {
-	// StampsOf returns the stamps of an edit's changes. read is the time of the newest version that its author has seen.
-	StampsOf(e *Edit, read clock.Timestamp) (fieldstamp.List, error)
+	// StampsOf returns the stamps of an edit's changes.
+	StampsOf(e *Edit) (fieldstamp.List, error)
 	// Handler returns a handler that passes some stamps to the module.
 	Handler(s Stamps) Handler
 }
@@ -57,7 +57,7 @@ func (r *replay) stampsFor(e *Edit) (fieldstamp.List, error) {
 	if len(newer) == 0 || !r.value.Exists {
 		return "", nil
 	}
-	own, err := r.stamper.StampsOf(e, r.newestBefore(r.indexOf[e.ID]))
+	own, err := r.stamper.StampsOf(e)
 	if err != nil {
 		return "", err
 	}
@@ -76,12 +76,11 @@ func (r *replay) stampsFor(e *Edit) (fieldstamp.List, error) {
 func (r *replay) loadStamps(h *Head) (fieldstamp.List, error) {
 	changes := r.changesOf(h)
 	if changes.stamps == nil {
-		at := r.indexOf[h.ID]
-		e, err := r.load(at)
+		e, err := r.load(r.indexOf[h.ID])
 		if err != nil {
 			return "", err
 		}
-		stamps, err := r.stamper.StampsOf(e, r.newestBefore(at))
+		stamps, err := r.stamper.StampsOf(e)
 		if err != nil {
 			return "", err
 		}
@@ -123,17 +122,6 @@ func (r *replay) hasStampsThatCount(h *Head) bool {
 
 // areAllPlaces reports whether an entry's places are complete. A value that is not JSON has none.
 func areAllPlaces(places []string) bool { return len(places) > 0 && len(places) < maxPlaces }
-
-// newestBefore returns the time of the newest edit that was accepted before the one at an index. Its author has usually seen that.
-func (r *replay) newestBefore(at int) (newest clock.Timestamp) {
-	for _, h := range slices.Backward(r.heads[:at]) {
-		if h.Accepted <= newest {
-			break
-		}
-		newest = max(newest, h.Time)
-	}
-	return newest
-}
 
 // isOlderAt reports whether an edit has lost at all its overlaps, although it was accepted later.
 func (r *replay) isOlderAt(overlaps []string, e *Edit) bool {

@@ -38,14 +38,47 @@ func (l List) IsFull() bool {
 	return len(stamps) >= maxListed || len(edited) >= maxEdited
 }
 
+// ForEdit returns the list for the merge of an edit, given the times of its base and of itself. The edit has seen no attempt
+// at a write whose earliest time is after its base. So a change of that write which is newer than the edit counts as
+// certainly newer: its earliest time becomes its time.
+func (l List) ForEdit(base, edit clock.Timestamp) List {
+	var changed []byte
+	for at, end := headerBytes, l.endOfStamps(); at+stampBytes <= end; at += stampBytes {
+		s := l.stampAt(at)
+		if isUnseenAndNewer := s.Earliest > base && s.Time > edit; !isUnseenAndNewer || s.Earliest > edit {
+			continue
+		}
+		if changed == nil {
+			changed = []byte(l)
+		}
+		s.Earliest = s.Time
+		appendStamp(changed[:at], s)
+	}
+	if changed == nil {
+		return l
+	}
+	return List(changed)
+}
+
 func (l List) appendPlain(out []Stamp) []Stamp {
 	out = slices.Grow(out, len(l)/stampBytes)
 	for at, end := headerBytes, l.endOfStamps(); at+stampBytes <= end; at += stampBytes {
-		time, rest := clock.Timestamp(l.number(at+16)), l.number(at+24)
-		change := Change{Place: l.number(at), Value: l.number(at + 8), Kind: Kind(rest)}
-		out = append(out, Stamp{Change: change, Time: time, Earliest: time - clock.Timestamp(rest>>kindBits)})
+		out = append(out, l.stampAt(at))
 	}
 	return out
+}
+
+func (l List) stampAt(at int) Stamp {
+	time, rest := clock.Timestamp(l.number(at+16)), l.number(at+24)
+	change := Change{Place: l.number(at), Value: l.number(at + 8), Kind: Kind(rest)}
+	return Stamp{Change: change, Time: time, Earliest: time - clock.Timestamp(rest>>kindBits)}
+}
+
+func appendStamp(b []byte, s Stamp) []byte {
+	for _, n := range [...]uint64{s.Place, s.Value, uint64(s.Time), uint64(s.Time-s.Earliest)<<kindBits | uint64(s.Kind)} {
+		b = binary.BigEndian.AppendUint64(b, n)
+	}
+	return b
 }
 
 func (l List) number(at int) uint64 { return binary.BigEndian.Uint64([]byte(l[at : at+8])) }
@@ -94,7 +127,7 @@ func (u *Union) AddEditBy(by Author, changes []Change, time, earliest clock.Time
 
 // List returns the newest stamp of each place. If those are too many, it drops first additions and removals, and then
 // the oldest. In the room that is left, it keeps those of other writers who have made the same change. It is empty if no
-// version had stamps and there is no edit.
+// version had stamps and there is no edit. List empties the union.
 func (u *Union) List() List { return u.encode(true) }
 
 // ListForHandler is List without the writers.
@@ -104,21 +137,23 @@ func (u *Union) encode(withWriters bool) List {
 	if !u.hasList {
 		return ""
 	}
-	u.stamps = slices.DeleteFunc(u.stamps, func(s Stamp) bool { return s.Time < u.since })
-	slices.SortFunc(u.stamps, byPlaceAndNewest)
-	repeats := repeatsIn(u.stamps)
-	u.stamps = slices.CompactFunc(u.stamps, supersede)
-	stamps, edited := cutEdited(u.stamps)
+	all, since := u.stamps, u.since
+	*u = Union{}
+	all = slices.DeleteFunc(all, func(s Stamp) bool { return s.Time < since })
+	slices.SortFunc(all, byPlaceAndNewest)
+	var repeats []Stamp
+	if withWriters {
+		repeats = repeatsIn(all)
+	}
+	stamps, edited := cutEdited(slices.CompactFunc(all, supersede))
 	stamps = mostImportant(stamps, maxListed)
-	if withWriters && len(repeats) > 0 {
+	if len(repeats) > 0 {
 		stamps = slices.Concat(stamps, mostImportant(repeats, maxListed-len(stamps)))
 		slices.SortFunc(stamps, byPlaceAndNewest)
 	}
-	b := binary.BigEndian.AppendUint64(make([]byte, 0, headerBytes+len(stamps)*stampBytes), uint64(u.since))
+	b := binary.BigEndian.AppendUint64(make([]byte, 0, headerBytes+len(stamps)*stampBytes), uint64(since))
 	for _, s := range stamps {
-		for _, n := range [...]uint64{s.Place, s.Value, uint64(s.Time), uint64(s.Time-s.Earliest)<<kindBits | uint64(s.Kind)} {
-			b = binary.BigEndian.AppendUint64(b, n)
-		}
+		b = appendStamp(b, s)
 	}
 	if withWriters && (len(edited) > 0 || slices.ContainsFunc(stamps, isNamed)) {
 		b = appendWriters(b, stamps, mostImportant(edited, maxEdited))

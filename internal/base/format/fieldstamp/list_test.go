@@ -65,3 +65,16 @@ func TestUnionDoesNotDependOnTheOrder(t *testing.T) {
 		require.Equal(t, want, shuffled())
 	}
 }
+
+func TestOnlyANewerChangeThatAnEditCannotHaveSeenIsCertainlyNewer(t *testing.T) {
+	t.Parallel()
+	const base, edit = 10, 20
+	var u fieldstamp.Union
+	for place, times := range [][2]clock.Timestamp{{11, 21}, {10, 21}, {11, 20}, {22, 25}, {20, 30}} {
+		u.AddEdit([]fieldstamp.Change{{Place: uint64(place), Kind: fieldstamp.Added}}, times[1], times[0])
+	}
+	list := u.List()
+	want := list.Stamps()
+	want[0].Earliest, want[4].Earliest = 21, 30
+	require.Equal(t, want, list.ForEdit(base, edit).Stamps())
+}

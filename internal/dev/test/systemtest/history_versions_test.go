@@ -41,6 +41,14 @@ func TestAVersionHasTheEditsThatAreListedBelowIt(t *testing.T) {
 	require.Equal(t, append([]string{`{"n":0}`, "", "", want[1]}, want...), d.versions(key))
 }
 
+func TestTheNewestVersionKeepsAChangeBack(t *testing.T) {
+	t.Parallel()
+	d := openSharedDocs(t, "")
+	key := d.createWithEditOfEve("k", "5")
+	d.loseToChangeBackFromEarlierRead(key)
+	require.JSONEq(t, `{"n":99,"note":"x","price":5,"title":"E"}`, d.versions(key)[0])
+}
+
 func TestAGroupListsEachPlaceThatItsEditsHaveChanged(t *testing.T) {
 	t.Parallel()
 	d := openSharedDocs(t, "")

@@ -30,6 +30,16 @@ func (d *sharedDocs) loseToChangeBack(key string) {
 	d.push(readOffline, push.Write{Value: []byte(`{"n":99,"note":"","price":10,"title":"E"}`), EditTime: monday})
 }
 
+// loseToChangeBackFromEarlierRead is loseToChangeBack with the device's edit between Anna's two.
+func (d *sharedDocs) loseToChangeBackFromEarlierRead(key string) {
+	readOffline := d.get(key)
+	d.pastMoment()
+	d.putAll(d.anna, key, `{"n":99,"note":"","price":20,"title":"E"}`)
+	between := d.pastMoment()
+	d.putAll(d.anna, key, `{"n":99,"note":"x","price":5,"title":"E"}`)
+	d.push(readOffline, push.Write{Value: []byte(`{"n":99,"note":"","price":10,"title":"E"}`), EditTime: between})
+}
+
 // loseToUndo has a device's price lose against an undo.
 func (d *sharedDocs) loseToUndo(key string) {
 	d.putAll(d.anna, key, `{"n":99,"note":"x","price":5,"title":"E"}`, `{"n":99,"note":"x","price":20,"title":"E"}`)
@@ -71,6 +81,7 @@ func TestBulkUndoKeepsTheWinnerOfOtherPeoplesEdits(t *testing.T) {
 		edit  func(key string)
 	}{
 		"change-back": {"5", d.loseToChangeBack},
+		"in-between":  {"5", d.loseToChangeBackFromEarlierRead},
 		"undo":        {"5", d.loseToUndo},
 		"undone-edit": {"5", d.loseToUndoneEdit},
 		"two-fields":  {"1", d.loseOneOfTwoFields},
