@@ -176,9 +176,12 @@ func (r *reporter) stampsOf(ctx context.Context, side *overlap.Side, isApplied b
 // isRepeatedBy reports whether one of the stamps found has made the same change as the older one with an index, and nobody has
 // changed the place in between. Anna and Carl have both moved a card to one lane, so both lose against its removal.
 func (r *reporter) isRepeatedBy(index int, found []fieldstamp.Stamp, c fieldstamp.Change) bool {
+	older := r.stamps[index]
 	for _, newer := range slices.Backward(r.stamps[:index]) {
-		if newer.Place == c.Place && newer.Time != r.stamps[index].Time {
-			return r.stamps[index].Kind != fieldstamp.Edited && newer.Describes(c) && slices.Contains(found, newer)
+		// Several siblings can have one stamp, and two devices can edit in one millisecond.
+		isOtherEdit := newer.Time != older.Time || newer.Writer != older.Writer
+		if newer.Place == c.Place && isOtherEdit {
+			return older.Kind != fieldstamp.Edited && newer.Describes(c) && slices.Contains(found, newer)
 		}
 	}
 	return false

@@ -79,8 +79,13 @@ func (c company) awaitRecords(t *testing.T, at httpServer, name string, n int) {
 
 func (c company) idOfOrders(t *testing.T) uint64 {
 	t.Helper()
-	ctx, root := testContext(t), c.root.at(t, c.node, "")
-	frames := must(root.OpenFeed(ctx, feed.Request{IsDevice: true, Tables: feed.Selection{"orders"}}))
+	return idOfTable(t, c.root.at(t, c.node, ""), "orders")
+}
+
+func idOfTable(t *testing.T, root *rest.Client, table string) uint64 {
+	t.Helper()
+	ctx := testContext(t)
+	frames := must(root.OpenFeed(ctx, feed.Request{IsDevice: true, Tables: feed.Selection{table}}))
 	defer func() { require.NoError(t, frames.Close()) }()
 	sync := func(id string, s feed.Sync) error { return root.SyncFeed(ctx, id, s) }
 	return nextSection(feedtest.NewReader(t, frames, sync), feed.Begin).ID

@@ -16,6 +16,7 @@ import (
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/internal/users/access"
+	"github.com/kvnode/kvnode/internal/model/push"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -199,6 +200,27 @@ func TestEachOfTwoPeopleWhoHaveMadeTheSameChangeIsTold(t *testing.T) {
 			require.Len(t, told, 1, "%s: %s", key, user)
 			require.Regexp(t, "^lost .*: "+user+" .* < ben ", told[0])
 		}
+	}
+}
+
+func TestTwoDevicesThatMakeTheSameChangeInOneMillisecondAreBothTold(t *testing.T) {
+	t.Parallel()
+	m := newColleagues(t)
+	n := m.open(configWithDir(t, "a", t.TempDir()))
+	m.createBoard(n, "k")
+	read, ben := must(m.at(n, "anna").Get(t.Context(), "boards", "k")), m.form(n, "ben", "k")
+	tableID := idOfTable(t, m.at(n, "root"), "boards")
+	made := time.Now().Add(5 * time.Millisecond)
+	await(t, func() bool { return time.Since(made) > 5*time.Millisecond })
+	users := []string{"anna", "carl"}
+	for _, user := range users {
+		pushEdit(t, m.at(n, user), tableID, read, func(w *push.Write) {
+			w.Table, w.Value, w.EditTime = "boards", []byte(strings.Replace(twoLanes, `"Mon"`, `"Tue"`, 1)), made
+		})
+	}
+	ben(`"Mon"`, `"Fri"`)
+	for _, user := range users {
+		require.Equal(t, []string{`lost ["todo",{"id":"a"},"due"]: ` + user + ` "Tue" < ben "Fri"`}, m.told(n, user, "k"))
 	}
 }
 
