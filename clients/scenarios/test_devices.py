@@ -28,6 +28,23 @@ class Devices(Scenario):
         cls.connect = staticmethod(cls.connector())
         cls.client = cls.connect(cls.node.address, token=root)
 
+    def test_a_form_ends_with_its_last_value_although_its_saves_cancel_each_other(self):
+        hub = self.new_table(**SUM)
+        hub.put("shop1/tea", '{"n":0}')
+        device = self.enterContext(Device("d", self.node, "--insecure", "--follow-token-file", self.token_file))
+        shop = self.connect(device.address).table(hub.name)
+        command("pending", "wait", "--addr", device.address)
+        form = shop.get("shop1/tea")
+        stop(self.node, signal.SIGSTOP)
+        try:
+            shop.put("shop1/first", '{"n":0}')  # its push gets no answer, so the saves have to wait
+            for n in (1, 0) * 4 + (1,):
+                form = shop.save(form, {"n": n})
+        finally:
+            self.node.process.send_signal(signal.SIGCONT)
+        command("pending", "wait", "--addr", device.address)
+        self.assertEqual(hub.get("shop1/tea").json(), {"n": 1})
+
     def test_writes_are_pending_until_the_core_has_them(self):
         hub = self.new_table(**SUM)
         self.assertIs(hub.put("shop1/tea", '{"n":10}').pending, False)

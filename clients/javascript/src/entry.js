@@ -159,12 +159,17 @@ export class Entry extends StoredValue {
 }
 
 /**
- * Returns the entry of a new read. Its `raw` gets a random `read_id`, by which `save` tells two people's forms from a
- * double click.
+ * Returns the entry of a new read, or of a save. Its `raw` gets a random `read_id`, by which `save` tells a double
+ * click from two edits with one context. Two people may have read the same version. And a device that is told to tick a
+ * box and to clear it again drops both saves, and so answers with the same context each time.
  * @param {Record<string, any>} json
  */
 export function entryOfRead(json) {
-  return new Entry({ ...json, read_id: Math.random().toString(36).slice(2) });
+  return new Entry({ ...json, read_id: newReadID() });
+}
+
+export function newReadID() {
+  return Math.random().toString(36).slice(2);
 }
 
 /**

@@ -14,14 +14,16 @@ const MAX_BYTES = 2 << 20, SAVE_BYTES = 256;
 /**
  * Returns what makes two saves the same.
  * @param {string} table
- * @param {{key: Data, context?: string, raw?: Record<string, any>}} seen
+ * @param {{key: Data, context?: string, raw?: Record<string, any>, pending?: boolean, value?: Uint8Array | null}} seen
  * @param {Uint8Array} value
  * @param {unknown} ttl
  * @returns {SaveName}
  */
-export function nameOfSave(table, { key, context, raw }, value, ttl) {
+export function nameOfSave(table, { key, context, raw, pending, value: base }, value, ttl) {
   const entry = JSON.stringify([table, toBase64(key), context, raw?.read_id]);
-  return { entry, edit: JSON.stringify([ttl, value.length, ...hashOf(value)]) };
+  // A pending write may have had several values with one context.
+  const ofBase = pending && base ? hashOf(base) : [];
+  return { entry, edit: JSON.stringify([ttl, value.length, ...hashOf(value), ...ofBase]) };
 }
 
 /**

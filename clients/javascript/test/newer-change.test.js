@@ -97,6 +97,32 @@ for (const [name, Device] of [["a Go device", InGo], ["a browser", InBrowser]]) 
     assert.deepEqual(await read(office, key), { ...LAMP, price: "newer", note: "new" });
   });
 
+  // A device drops two saves that cancel each other, and combines others, so different entries can have one context.
+  test(`a form at ${name} ends with its last value, whatever it changes back and forth`, async (t) => {
+    t.mock.method(console, "warn", () => {});
+    const toggle = ({ note }) => ({ note: note === "old" ? "new" : "old" });
+    const count = ({ stock }) => ({ stock: stock === 102 ? 100 : stock + 1 });
+    const clicks = { t: toggle, c: count, d: ({ stock }) => ({ stock: stock - 1 }) };
+    const stories = ["ttttt", "ttttttt", "cdttt", "cttttt", "ccdcdc", "cccc", "cdcdcd", "ttcdcc", "tcctdtdtt"];
+    const forms = stories.flatMap((story) => ["passes", "reads", "doubles"].map((way) => ({ story, way })));
+    const keyOf = ({ story, way }) => `${name} ${story} ${way}`;
+    for (const form of forms) await office.put(keyOf(form), LAMP);
+    const device = await offlineWith(t, t.name), want = {}, got = {};
+    for (const form of forms) {
+      let entry = await device.table.get(keyOf(form)), value = LAMP;
+      for (const click of form.story) {
+        value = { ...value, ...clicks[click](value) };
+        if (form.way === "doubles") await device.table.save(entry, value);
+        entry = await device.table.save(entry, value);
+        if (form.way === "reads") entry = await device.table.get(keyOf(form));
+      }
+      want[keyOf(form)] = value;
+    }
+    await reconnect(device);
+    for (const key of Object.keys(want)) got[key] = await read(office, key);
+    assert.deepEqual(got, want);
+  });
+
   for (const state of ["pending", "delivered"]) {
     test(`a stock is not doubled if ${name} puts it back while its delete is ${state}`, async (t) => {
       const key = t.name, device = await offlineWith(t, key), till = await office.get(key);

@@ -35,6 +35,24 @@ test("a double click counts once, before and after its delivery", LIMIT, async (
   assert.equal(await count(), 12);
 });
 
+test("a double click counts once although another edit makes the sum what the form has shown", LIMIT, async (t) => {
+  const { browser, store, table, seen, count } = await openForm(t);
+  await remote.put(seen.key, { n: 9 });
+  await store.sync();
+  browser.goOffline();
+  for (let click = 0; click < 2; click++) await table.save(seen, { n: 11 });
+  assert.equal(await count(), 10);
+});
+
+test("a save that a later one has cancelled can be made again", LIMIT, async (t) => {
+  const { browser, table, seen, count } = await openForm(t);
+  browser.goOffline();
+  const form = await table.save(await table.save(seen, { n: 11 }), { n: 10 });
+  await table.save(await table.save(form, { n: 11 }), { n: 10 });
+  await table.save(form, { n: 11 });
+  assert.equal(await count(), 11);
+});
+
 test("going back to an earlier value is a new edit", LIMIT, async (t) => {
   const { table, seen, count } = await openForm(t);
   for (const n of [11, 12, 11]) await table.save(seen, { n });

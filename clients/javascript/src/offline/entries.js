@@ -3,7 +3,7 @@
 // The context of such an entry says where it was read, which is all that a later save needs. Nodes refuse it.
 
 import { dataField, toBytes, toText } from "../encoding.js";
-import { Entry } from "../entry.js";
+import { Entry, newReadID } from "../entry.js";
 import { KvnodeError, StaleContextError } from "../errors.js";
 import { creationOf, narrow } from "./feed-codec.js";
 import { idOf, isASCII, keyBytes } from "./wire.js";
@@ -87,7 +87,8 @@ export function entryOf(step, table, key, stored, { isTyped, isInternal } = {}) 
 export function savedEntry({ meta, queue }, saved, origin, { isInternal } = {}) {
   const last = queue.last(idOf(saved)), lost = last?.merged === null && { key_deleted: true };
   const fields = { context: contextOf(meta.issuer, origin), pending: Boolean(last), ...lost };
-  return (isInternal ? internalEntry : plainEntry)(saved.key, saved.value, fields);
+  if (isInternal) return internalEntry(saved.key, saved.value, fields);
+  return plainEntry(saved.key, saved.value, { ...fields, read_id: newReadID() });
 }
 
 /**

@@ -20,7 +20,7 @@ import { exactHandlerOf, settingsOf } from "./handler.js";
 import { checkCopied, checkFollowed, spanOf } from "./prefixes.js";
 import { isCorrectable } from "./queue/corrections.js";
 import { hashOfKey, lacksSave } from "./queue/links.js";
-import { MAX_VALUE_BYTES } from "./queue/records.js";
+import { MAX_VALUE_BYTES, positionsOf } from "./queue/records.js";
 import { refuseAsHolder, refuseAsPlugin } from "./refusals.js";
 import { mergeToShow } from "./stand-in.js";
 import { boundsOf, inOrder, LiveView, readRange } from "./view.js";
@@ -469,6 +469,7 @@ function putsOf(pairs) {
 
 /**
  * Reports whether a save was discarded, or its key is again as the save has seen it, as after a creation and a delete.
+ * The context alone does not say that, since a waiting write keeps its context when a save changes its value.
  * @param {Step} step
  * @param {{id: string, seen: Entry, origin: Origin}} save
  * @param {Entry} shown
@@ -476,7 +477,11 @@ function putsOf(pairs) {
 function isTakenBack({ queue }, { id, seen, origin }, shown) {
   const position = Math.max(...origin.positions), ownHash = hashOfKey(id);
   const isDiscarded = queue.header.dropped?.some(([first, last, hash]) => hash === ownHash && first <= position && position <= last);
-  return isDiscarded || shown.context === seen.context || !shown.exists && !seen.exists;
+  const isQueued = queue.undeliveredOf(id).some((write) => positionsOf(write).includes(position));
+  const isCancelled = !isQueued && !queue.versions.has(position);
+  // The value alone does not say it either. A form saves 10 as 11, and somebody else has subtracted one.
+  const isAsSeen = isEqual(shown.value, seen.value) && (shown.context === seen.context || isCancelled);
+  return isDiscarded || isAsSeen || !shown.exists && !seen.exists;
 }
 
 /**

@@ -88,8 +88,8 @@ class Entry(StoredValue):
     the cluster may not have yet. `key_deleted` is true for the result of a save if the key has been deleted meanwhile,
     and stays deleted.
 
-    To store an entry, use `json.dumps(entry.raw)`. `Entry(json.loads(text))` restores it. A read adds a random
-    `read_id` to `raw`, by which `save` tells two people's forms from a double click.
+    To store an entry, use `json.dumps(entry.raw)`. `Entry(json.loads(text))` restores it. A read or a save adds a
+    random `read_id` to `raw`, by which `save` tells two people's forms from a double click.
     """
 
     def __init__(self, raw: dict[str, Any]) -> None:
@@ -114,7 +114,7 @@ class Entry(StoredValue):
 
 
 def read_entry(raw: dict[str, Any]) -> Entry:
-    """Return the entry of a new read."""
+    """Return the entry of a new read, or of a save. A device may answer different saves with one context."""
     return Entry(raw | {"read_id": os.urandom(8).hex()})
 
 

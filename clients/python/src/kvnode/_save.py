@@ -9,7 +9,7 @@ from typing import Any
 
 from ._encoding import Data, IdempotencyKey, Value, data_field, idempotency_header, value_bytes, without_none
 from ._errors import KvnodeError
-from ._results import Entry
+from ._results import Entry, read_entry
 
 ABSENT_CONTEXT = "absent"
 """Stands for the context of an absent key whose read returned none, as at a read replica."""
@@ -73,4 +73,4 @@ def saved_entry(seen: Entry, value: bytes, response: Mapping[str, Any]) -> Entry
     written = response["entries"][0]
     merge = {name: written.get(name) for name in ("context", "conflict", "overlaps", "num_overlaps", "key_deleted")}
     own = data_field("key", seen.key) | data_field("value", value) | {"state": "single"}
-    return Entry(without_none({**own, **merge, "pending": response.get("pending")}))
+    return read_entry(without_none({**own, **merge, "pending": response.get("pending")}))
