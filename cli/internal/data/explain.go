@@ -66,7 +66,7 @@ func (x explanation) fill(w *shell.TableWriter) {
 		shell.FillVersion(w, "base", *e.Base)
 	}
 	for i, v := range e.Siblings {
-		v.Dot += x.author(v.Dot)
+		v.Dot += x.onNode(v.Dot)
 		shell.FillVersion(w, fmt.Sprintf("version %d", i+1), v)
 	}
 	for _, m := range x.Members {
@@ -155,16 +155,16 @@ func (x explanation) named(dots []string) string {
 		}
 	}
 	for _, dot := range dots {
-		names = append(names, dot+x.author(dot))
+		names = append(names, dot+x.onNode(dot))
 	}
 	return shell.JoinList(names)
 }
 
-// author returns " by NODE" for the writer of a version, or "" if that node has restarted since.
-func (x explanation) author(dot string) string {
+// onNode returns " on node NAME" for the node that has accepted a version, or "" if that has restarted since.
+func (x explanation) onNode(dot string) string {
 	for _, m := range x.Members {
 		if strings.HasPrefix(dot, m.Incarnation+":") {
-			return " by " + m.Name
+			return " on node " + m.Name
 		}
 	}
 	return ""
