@@ -145,6 +145,8 @@ func (sh *sharedState) editOfRecord(l *replica.LoggedEdit) history.Edit {
 		e.Kind = history.Restored
 	case l.Base.Kind == merge.Absent:
 		e.Kind = history.Created
+	default:
+		e.Read = merge.TimeOfBase(l.Version)
 	}
 	return e
 }
@@ -250,7 +252,12 @@ func (s historyStamper) StampsOf(e *history.Edit) (fieldstamp.List, error) {
 	case err != nil:
 		return "", err
 	}
+	// The history has only the first attempt at a write, but a replay must have the doubts that the nodes have had.
+	earliest := e.Time
+	if isOfOldRead := e.Read != 0; isOfOldRead && e.Device == "" {
+		earliest = merge.EarliestAttempt(e.Read, e.Accepted, 0)
+	}
 	var stamps fieldstamp.Union
-	stamps.AddEdit(changes, e.Time, e.Time) // the history keeps the first attempt at a write
+	stamps.AddEdit(changes, e.Time, earliest)
 	return stamps.List(), nil
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/internal/base/caller"
 	"github.com/kvnode/kvnode/internal/base/format/fieldstamp"
 	"github.com/kvnode/kvnode/kv"
@@ -116,13 +117,17 @@ func emptyReplay(ctx context.Context, k *keyHistory) *replay {
 // the two, as it does at her node.
 func clearCurrentIfConcurrent(inOrderOfAcceptance []*item) {
 	var lastLateArrival uint64
+	var newest clock.Timestamp
 	for i, it := range inOrderOfAcceptance {
 		// Her entry is current too if it was copied from her node, and each node makes the entry of an expiry by itself.
 		// But a delete names the newest version that it has seen.
 		isLateDelete := i > 0 && it.Kind == Deleted && it.Read < inOrderOfAcceptance[i-1].Accepted
+		// The office changes a price and changes it back, so an older offline edit has the key's value as its base. It loses.
+		isOlderChange := it.Kind == Changed && it.Time < newest
+		newest = max(newest, it.Time)
 		if !it.IsCurrent {
 			lastLateArrival = max(lastLateArrival, it.number)
-		} else if it.number < lastLateArrival || isLateDelete {
+		} else if it.number < lastLateArrival || isLateDelete || isOlderChange {
 			it.IsCurrent = false
 		}
 	}

@@ -70,7 +70,10 @@ func (r *replay) stampsFor(e *Edit) (fieldstamp.List, error) {
 		}
 		all.AddVersion(stamps, 0)
 	}
-	return all.List(), nil
+	if e.Read == 0 {
+		return all.List(), nil
+	}
+	return all.List().ForEdit(e.Read, e.Time), nil
 }
 
 func (r *replay) loadStamps(h *Head) (fieldstamp.List, error) {

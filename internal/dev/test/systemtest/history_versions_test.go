@@ -1,6 +1,7 @@
 package systemtest_test
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"testing"
@@ -41,12 +42,27 @@ func TestAVersionHasTheEditsThatAreListedBelowIt(t *testing.T) {
 	require.Equal(t, append([]string{`{"n":0}`, "", "", want[1]}, want...), d.versions(key))
 }
 
-func TestTheNewestVersionKeepsAChangeBack(t *testing.T) {
+func TestAVersionHasTheWinnerThatTheNodesHaveChosenAroundAChangeBack(t *testing.T) {
 	t.Parallel()
 	d := openSharedDocs(t, "")
-	key := d.createWithEditOfEve("k", "5")
-	d.loseToChangeBackFromEarlierRead(key)
-	require.JSONEq(t, `{"n":99,"note":"x","price":5,"title":"E"}`, d.versions(key)[0])
+	for name, c := range map[string]struct {
+		edit  func(key string)
+		price string
+	}{
+		"before":     {d.loseToChangeBack, "5"},
+		"exactly":    {d.loseToChangeBackOfWholeValue, "5"},
+		"in-between": {d.loseToChangeBackFromEarlierRead, "5"},
+		"old-form":   {d.loseToChangeBackFromOutdatedRead, "5"},
+		"repetition": {d.correctWhatAnOldFormRepeats, "10"},
+	} {
+		key := d.createWithEditOfEve(name, "5")
+		c.edit(key)
+		want := `{"n":99,"note":"x","price":` + c.price + `,"title":"E"}`
+		d.requireValue(key, want)
+		seen := d.get(key)
+		must(d.eve.Save(t.Context(), "photos", seen, bytes.Replace(seen.Value, []byte(`"E"`), []byte(`"later"`), 1)))
+		require.JSONEq(t, want, d.versions(key)[1], name)
+	}
 }
 
 func TestAGroupListsEachPlaceThatItsEditsHaveChanged(t *testing.T) {

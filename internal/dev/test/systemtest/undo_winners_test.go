@@ -30,6 +30,15 @@ func (d *sharedDocs) loseToChangeBack(key string) {
 	d.push(readOffline, push.Write{Value: []byte(`{"n":99,"note":"","price":10,"title":"E"}`), EditTime: monday})
 }
 
+// loseToChangeBackOfWholeValue is that for a key which is again exactly as the device has read it.
+func (d *sharedDocs) loseToChangeBackOfWholeValue(key string) {
+	const value = `{"n":99,"note":"x","price":5,"title":"E"}`
+	d.putAll(d.anna, key, value)
+	readOffline, monday := d.get(key), d.pastMoment()
+	d.putAll(d.anna, key, `{"n":99,"note":"x","price":20,"title":"E"}`, value)
+	d.push(readOffline, push.Write{Value: []byte(`{"n":99,"note":"x","price":10,"title":"E"}`), EditTime: monday})
+}
+
 // loseToChangeBackFromEarlierRead is loseToChangeBack with the device's edit between Anna's two.
 func (d *sharedDocs) loseToChangeBackFromEarlierRead(key string) {
 	readOffline := d.get(key)
@@ -38,6 +47,29 @@ func (d *sharedDocs) loseToChangeBackFromEarlierRead(key string) {
 	between := d.pastMoment()
 	d.putAll(d.anna, key, `{"n":99,"note":"x","price":5,"title":"E"}`)
 	d.push(readOffline, push.Write{Value: []byte(`{"n":99,"note":"","price":10,"title":"E"}`), EditTime: between})
+}
+
+// loseToChangeBackFromOutdatedRead is that for a form which has not seen the latest note.
+func (d *sharedDocs) loseToChangeBackFromOutdatedRead(key string) {
+	readOffline := d.get(key)
+	d.pastMoment()
+	d.putAll(d.anna, key, `{"n":99,"note":"","price":20,"title":"E"}`)
+	form := d.get(key)
+	d.putAll(d.anna, key, `{"n":99,"note":"x","price":20,"title":"E"}`)
+	between := d.pastMoment()
+	must(d.anna.Save(d.t.Context(), "photos", form, []byte(`{"n":99,"note":"","price":5,"title":"E"}`)))
+	d.push(readOffline, push.Write{Value: []byte(`{"n":99,"note":"","price":10,"title":"E"}`), EditTime: between})
+}
+
+// correctWhatAnOldFormRepeats has a device's price win against a newer save, which may be a retry of what it has corrected.
+func (d *sharedDocs) correctWhatAnOldFormRepeats(key string) {
+	const value = `{"n":99,"note":"x","price":20,"title":"E"}`
+	form := d.get(key)
+	d.pastMoment()
+	d.putAll(d.anna, key, value)
+	readOffline, between := d.get(key), d.pastMoment()
+	must(d.eve.Save(d.t.Context(), "photos", form, []byte(value)))
+	d.push(readOffline, push.Write{Value: []byte(`{"n":99,"note":"x","price":10,"title":"E"}`), EditTime: between})
 }
 
 // loseToUndo has a device's price lose against an undo.
@@ -81,6 +113,7 @@ func TestBulkUndoKeepsTheWinnerOfOtherPeoplesEdits(t *testing.T) {
 		edit  func(key string)
 	}{
 		"change-back": {"5", d.loseToChangeBack},
+		"exactly":     {"5", d.loseToChangeBackOfWholeValue},
 		"in-between":  {"5", d.loseToChangeBackFromEarlierRead},
 		"undo":        {"5", d.loseToUndo},
 		"undone-edit": {"5", d.loseToUndoneEdit},
