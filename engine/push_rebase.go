@@ -100,8 +100,7 @@ func (rb *pushedRebase) applyChange(ctx context.Context, listed *merge.Listed) (
 		return w.Value, nil
 	}
 	edited := replica.Version{Value: w.Value, Stamp: rb.editTime()}.WithAuthor(newAuthor(w.Receipt.User, w.Receipt.Device))
-	edit := merge.Edit{ID: w.Receipt.ID, Base: merge.Value{Bytes: rb.base}, Listed: listed}
-	edit.ReadTime, edit.LastRead = w.Edit.ReadTime, w.Edit.LastRead
+	edit := merge.Edit{ID: w.Receipt.ID, Base: merge.Value{Bytes: rb.base}, Listed: listed, Writer: merge.Device, LastRead: w.Edit.LastRead}
 	if err := rb.merge(ctx, edited, &edit); err != nil {
 		return nil, err
 	}

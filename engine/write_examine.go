@@ -325,6 +325,7 @@ func (x *examination) takeRead() {
 	edit.Read, edit.Parents, edit.Base = merge.FullRead, read.Parents, read.Base
 	edit.IsMerged = len(read.Parents) != 1 || !x.shown.Exists()
 	edit.IsBaseBorrowed, edit.MustMerge = false, false
+	edit.RetryAgeAsSent = max(edit.RetryAgeAsSent, edit.RetryAge)
 	edit.Attempt = merge.Attempt{ID: edit.ID} // there is no earlier attempt
 	edit.Waived = edit.Waived&merge.Uncollected | merge.Unsettled
 	w.Edit, w.Context = &edit, contextOf(x.read.seen)
@@ -396,6 +397,7 @@ func (x *examination) expiryAsSibling() replica.Instant {
 func (x *examination) change(ctx context.Context) merge.Edit {
 	sh, w, edit := x.engine.shared, &x.sent, x.stored.Edit
 	change := merge.Edit{Attempt: edit.Attempt, Base: x.base, Mark: edit.Mark, IsReadLost: edit.IsReadLost}
+	change.Writer = edit.Writer
 	change.ReadTime, change.LastRead = edit.ReadTime, edit.LastRead
 	if change.ID == (merge.ID{}) {
 		change.ID = hash128(w.Value) // it names the conflict in the journal

@@ -51,7 +51,7 @@ type Stamp struct {
 	Change
 
 	// Time is the time of the edit, comparable with a Sibling's. A write that is retried gets a later time
-	// with each attempt, and Earliest is the earliest time that any of them can have.
+	// with each attempt, and Earliest is the earliest that the edit may have seen, or else Time.
 	Time, Earliest uint64
 }
 

@@ -55,6 +55,8 @@ type Edit struct {
 	LostRead clock.Dot
 	// ReadTime is 0, or the time of the newest version that was read, as the context says.
 	ReadTime clock.Timestamp
+	// RetryAgeAsSent keeps RetryAge once the node has found that it has no earlier attempt. Another node may.
+	RetryAgeAsSent int64
 	// LastRead is what the client has seen of the edits of others.
 	LastRead LastRead
 	// ReadCreated is for the caller. It is 0, or the creation time in the context, in Unix milliseconds.

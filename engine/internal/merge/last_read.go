@@ -73,24 +73,30 @@ func appendOrigin(b []byte, o fieldstamp.Origin) []byte {
 	return binary.AppendUvarint(binary.BigEndian.AppendUint32(b, o.Actor), o.Counter)
 }
 
-// lastReadForNotes returns the last read of an edit, with the time of the client's own write if the edit continues from one.
-func (e *Edit) lastReadForNotes() LastRead {
-	newest, _ := binary.Uvarint([]byte(e.LastRead))
-	read := uint64(e.ReadTime.Time().UnixMilli())
-	if e.LastRead == "" || read <= newest {
+// lastReadForNotes returns the last read of an edit that is made at a time. If a client's edit continues from its own write, that
+// may be the one whose retry arrives late, so its time is added. Each attempt of a device has the same time, and is no such risk.
+func (e *Edit) lastReadForNotes(made clock.Timestamp) LastRead {
+	if e.LastRead == "" || e.Writer == Device || e.createsKey() {
 		return e.LastRead
 	}
-	return LastRead(appendOrigin([]byte(e.LastRead), fieldstamp.Origin{Actor: ownWriteActor, Counter: read}))
+	// The answer to a repetition has no time if the first attempt has been replaced since.
+	ownWrite := uint64(cmp.Or(e.ReadTime, made).Time().UnixMilli())
+	if newest, _ := binary.Uvarint([]byte(e.LastRead)); ownWrite <= newest {
+		return e.LastRead
+	}
+	return LastRead(appendOrigin([]byte(e.LastRead), fieldstamp.Origin{Actor: ownWriteActor, Counter: ownWrite}))
 }
 
-// timeOfBase returns a time that no write in the base of the edit follows, or 0 if that is not known.
-func (r LastRead) timeOfBase() clock.Timestamp {
-	decoded := r.decode()
-	latest := max(decoded.newest, decoded.ownWrite)
-	if latest == 0 {
+// TimeOfBase returns 0 unless a version has a last read. No write in its base is newer than that time, except those of
+// its own device.
+func TimeOfBase(v Version) clock.Timestamp {
+	read := NotesOf(v).lastRead()
+	if read == "" {
 		return 0
 	}
-	return clock.TimestampOf(time.UnixMilli(latest+1)) - 1
+	decoded := read.decode()
+	endOfMillisecond := clock.TimestampOf(time.UnixMilli(max(decoded.newest, decoded.ownWrite)+1)) - 1
+	return min(endOfMillisecond, v.Time()-1)
 }
 
 // decodedRead is a LastRead. Its times are in Unix milliseconds.

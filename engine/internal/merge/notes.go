@@ -188,8 +188,9 @@ func (s *Store) NotesFor(k *Key, e *Edit, d *Draft, v Version, isSettlement bool
 		return newNotes(stamps.List(), encodeLostRead(e.LostRead), d.role)
 	}
 	leavesSibling := slices.ContainsFunc(k.Versions, func(v Version) bool { return !d.Replaces(v.Dot) })
-	if isOfOldRead := leavesSibling || len(d.record.Past) == 0; isOfOldRead && e.Overlaps == nil {
-		return notesWithLastRead(stamps.List(), e.lastReadForNotes(), d.role)
+	// Otherwise the record says what the client has read. But it cannot date versions that have not arrived.
+	if needsLastRead := leavesSibling || len(d.record.Past) == 0 || d.IsAhead; needsLastRead && e.Overlaps == nil {
+		return notesWithLastRead(stamps.List(), e.lastReadForNotes(v.Time()), d.role)
 	}
 	return newNotes(stamps.List(), e.Overlaps.encode(), d.role)
 }
@@ -199,12 +200,18 @@ func (s *Store) earliestTime(k *Key, e *Edit, d *Draft, v Version) clock.Timesta
 	if e.Writer == Device { // each attempt has the time of the edit
 		return v.Time()
 	}
-	return earliestAttempt(s.TimeOfRead(k, d), v.Stamp)
+	read := e.ReadTime
+	if !d.isRebased { // otherwise the parents are not what the client has read, and another attempt has others
+		read = s.TimeOfRead(k, d)
+	}
+	return EarliestAttempt(read, v.Stamp, max(e.RetryAge, e.RetryAgeAsSent))
 }
 
-// earliestAttempt returns the earliest time at which a client can have sent a write, given that of what it has read.
-func earliestAttempt(read, accepted clock.Timestamp) clock.Timestamp {
-	const window = clock.Timestamp(RepeatWindow) << 16
+// EarliestAttempt returns the earliest time at which a client can have sent a write, given that of what it has read.
+// retryAge is as in Attempt.
+func EarliestAttempt(read, accepted clock.Timestamp, retryAge int64) clock.Timestamp {
+	const maxAge = 365 * 24 * 60 * 60 * 1000 // a stamp has room for some years
+	window := clock.Timestamp(min(max(retryAge, RepeatWindow), maxAge)) << 16
 	return max(read, accepted-min(window, accepted))
 }
 
@@ -249,11 +256,14 @@ func (s *Store) NotesOf(key string, current []Version, d clock.Dot) Notes {
 }
 
 // PlanOfChange returns the plan that applies a version without a record to the result of a key's versions. e has its base,
-// role, reads and changes, and the last value of a key that is absent.
+// role, writer, reads and changes, and the last value of a key that is absent.
 func PlanOfChange(versions []Version, result, edited Version, e *Edit) Plan {
-	SetNotes(&edited, notesWithLastRead("", e.lastReadForNotes(), e.Mark))
+	SetNotes(&edited, notesWithLastRead("", e.lastReadForNotes(edited.Time()), e.Mark))
 	p := PlanWithBase([]Version{result, edited}, Version{Value: e.Base})
-	p.steps[0].dateBaseByLastRead()
+	if s := &p.steps[0]; e.Base.Kind == Present {
+		s.timeOfBase = TimeOfBase(edited)
+		s.base.Stamp = s.timeOfBase
+	}
 	if e.Last != nil {
 		p.last = datedLast{Value{Bytes: e.Last}, e.LastTime}
 	}

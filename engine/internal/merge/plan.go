@@ -46,8 +46,8 @@ type step struct {
 	// last is the last value of the edit, if its role says that it has one.
 	last  datedLast
 	isRun bool
-	// isBaseDated says that the time of the base is that of the newest write in it, or later.
-	isBaseDated bool
+	// timeOfBase is as in the function TimeOfBase, or 0 if it is not known.
+	timeOfBase clock.Timestamp
 	// since and until are what the start and the end of a run contain.
 	since, until Vector
 	id           ID // zero for a run
@@ -317,34 +317,27 @@ func (p *planner) addStep(r *Record) {
 // stepOf returns the step that applies one edit. The base is dated by the read, which unlike the
 // parents' records is known to every node.
 func stepOf(r *Record) step {
-	s := step{edit: r.Version, base: Version{Value: r.Base}, last: r.datedLast(nil), id: r.ID}
+	s := step{edit: r.Version, base: Version{Value: r.Base}, last: r.datedLast(nil), id: r.ID, timeOfBase: TimeOfBase(r.Version)}
 	if r.role() == CarriesLast {
 		s.base.Value = Value{Kind: Absent}
 	}
 	if r.BaseIsParent {
 		s.base.Dot = r.Parents[0]
 	}
-	if r.Rank.Class == Current {
+	switch {
+	case r.Rank.Class == Current:
 		s.base.Stamp = r.Rank.Stamp
-		// A partial write has only the rank of its parent, unless a restore has chosen that.
-		s.isBaseDated = !r.IsPartial || r.IsRestored()
+	case r.Base.Kind == Present:
+		s.base.Stamp = s.timeOfBase
 	}
-	s.dateBaseByLastRead()
+	// A partial write has only the rank of its parent. A restored one may stand for a run, and have the rank of its start.
+	if rankHasRead := r.Rank.Class == Current && !r.IsPartial && !r.IsRestored(); rankHasRead && s.timeOfBase == 0 {
+		s.timeOfBase = r.Rank.Stamp
+	}
 	if r.EditStamp != 0 { // the parent may have arrived after this edit was made
 		s.base.Stamp = min(s.base.Stamp, r.EditStamp-1)
 	}
 	return s
-}
-
-// dateBaseByLastRead dates the base of an edit whose rank cannot, if the edit has a last read.
-func (s *step) dateBaseByLastRead() {
-	if s.isBaseDated {
-		return
-	}
-	if time := NotesOf(s.edit).lastRead().timeOfBase(); time != 0 {
-		s.base.Stamp = min(time, s.edit.Time()-1)
-		s.isBaseDated = true
-	}
 }
 
 // addRun plans everything from start to end as one call. An edit in the run of which the result has

@@ -175,10 +175,10 @@ func (r runner) call(result, edit, base Version) (_ Version, err error) {
 // that the device has corrected. But the device's base is older than any attempt at it.
 func (r runner) stampsOfStep() fieldstamp.List {
 	s := &r.pending[0]
-	if !s.isBaseDated || r.rules.HasOlderMember {
+	if s.timeOfBase == 0 || r.rules.HasOlderMember {
 		return r.stamps
 	}
-	return r.stamps.ForEdit(s.base.Time(), s.edit.Time())
+	return r.stamps.ForEdit(s.timeOfBase, s.edit.Time())
 }
 
 // hides reports whether a version is a tombstone that handlers never see.

@@ -323,7 +323,7 @@ export enum ChangeKind {
 }
 
 // Stamp is the newest known change of a place. A write that is retried gets a later time with each attempt, and
-// earliest is the earliest time that any of them can have.
+// earliest is the earliest that the edit may have seen, or else time.
 export class Stamp {
   constructor(
     readonly value: u64,

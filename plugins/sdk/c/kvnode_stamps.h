@@ -22,7 +22,7 @@ struct kv_change {
 };
 
 // The newest known change of a place. A write that is retried gets a later time with each attempt, and earliest is
-// the earliest time that any of them can have.
+// the earliest that the edit may have seen, or else time.
 struct kv_stamp {
 	struct kv_change change;
 	uint64_t time, earliest;

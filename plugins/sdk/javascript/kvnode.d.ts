@@ -73,7 +73,7 @@ export interface Change {
 export interface Stamp extends Required<Change> {
   /** The time of the edit, comparable with a version's. */
   time: bigint;
-  /** A write that is retried gets a later time with each attempt. This is the earliest that any of them can have. */
+  /** A write that is retried gets a later time with each attempt. This is the earliest that the edit may have seen. */
   earliest: bigint;
 }
 

@@ -224,7 +224,7 @@ pub const Change = extern struct {
 pub const Stamp = extern struct {
     change: Change,
     time: u64,
-    /// A write that is retried gets a later time with each attempt. This is the earliest that any of them can have.
+    /// A write that is retried gets a later time with each attempt. This is the earliest that the edit may have seen.
     earliest: u64,
 };
 

@@ -46,7 +46,7 @@ type Stamp struct {
 	Change
 
 	// Time is the time of the edit. A write that is retried gets a later time with each attempt, and
-	// Earliest is the earliest time that any of them can have.
+	// Earliest is the earliest time that any of them can have; but see List.ForEdit.
 	Time, Earliest clock.Timestamp
 	// Writer is empty if the write had no author.
 	Writer string

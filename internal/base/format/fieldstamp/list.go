@@ -35,7 +35,7 @@ func (l List) Stamps() []Stamp { return l.appendPlain(nil) }
 // IsFull reports whether the list may have dropped stamps for lack of room.
 func (l List) IsFull() bool {
 	stamps, edited := cutEdited(l.WithWriters())
-	return len(stamps) >= maxListed || len(edited) >= maxEdited
+	return len(slices.CompactFunc(stamps, supersede)) >= maxListed || len(edited) >= maxEdited
 }
 
 // ForEdit returns the list for the merge of an edit, given the times of its base and of itself. The edit has seen no attempt

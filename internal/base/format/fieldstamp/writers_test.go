@@ -61,6 +61,7 @@ func TestAFieldHasAllWritersOfItsLastChange(t *testing.T) {
 	for i := range others {
 		others[i].Place = uint64(2 + i)
 	}
+	require.False(t, editedBy(l, "", 5, others[1:]...).IsFull(), "no place has been dropped")
 	full := writersIn(editedBy(l, "", 5, others...))
 	require.Len(t, full, 128)
 	require.Equal(t, []string{"1:@15", "2:@5"}, full[:2], "the further writers take the room of no other place")

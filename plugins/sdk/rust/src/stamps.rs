@@ -35,7 +35,7 @@ pub struct Stamp {
     pub change: Change,
     /// The time of the edit, comparable with [`Version::time`](crate::Version::time).
     pub time: u64,
-    /// A write that is retried gets a later time with each attempt. This is the earliest that any of them can have.
+    /// A write that is retried gets a later time with each attempt. This is the earliest that the edit may have seen.
     pub earliest: u64,
 }
 
