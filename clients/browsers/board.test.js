@@ -229,7 +229,11 @@ test("the page loads without a network, with its photo and its pending edits", a
   await once(demo.process, "exit");
   await press(anna, "Paint the sign", ".vote");
   await expectStatus(anna, "Offline · 1 to deliver");
+  const unloaded = [];
+  anna.on("requestfailed", (request) => request.url().endsWith(".js") && unloaded.push(request.url()));
   await anna.reload();
+  assert.deepEqual(unloaded, []);
+  await expectIn(anna, () => ({ hasOpenedStore: !document.querySelector("header").hidden }), { hasOpenedStore: true });
   await expectStatus(anna, "Offline · 1 to deliver");
   await expectIn(anna, marked, ["Paint the sign"], "pending");
   await expectIn(anna, photoWidth, 1280);
