@@ -11,7 +11,6 @@ import (
 	"io"
 	"math"
 	"slices"
-	"time"
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/internal/base/format/fieldstamp"
@@ -95,7 +94,7 @@ func TimeOfBase(v Version) clock.Timestamp {
 		return 0
 	}
 	decoded := read.decode()
-	endOfMillisecond := clock.TimestampOf(time.UnixMilli(max(decoded.newest, decoded.ownWrite)+1)) - 1
+	endOfMillisecond := clock.Timestamp(max(decoded.newest, decoded.ownWrite)+1)<<16 - 1
 	return min(endOfMillisecond, v.Time()-1)
 }
 
