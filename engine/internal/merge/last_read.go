@@ -73,7 +73,8 @@ func appendOrigin(b []byte, o fieldstamp.Origin) []byte {
 }
 
 // lastReadForNotes returns the last read of an edit that is made at a time. If a client's edit continues from its own write, that
-// may be the one whose retry arrives late, so its time is added. Each attempt of a device has the same time, and is no such risk.
+// may be the one whose retry arrives late, so its time is added. A device continues only from reads and from its own pushes,
+// whose attempts all have one time.
 func (e *Edit) lastReadForNotes(made clock.Timestamp) LastRead {
 	if e.LastRead == "" || e.Writer == Device || e.createsKey() {
 		return e.LastRead
