@@ -64,6 +64,12 @@ class Merging(SaveScenario):
             list(pool.map(lambda _: table.save(seen, {"n": 11}), range(4)))
         self.assertEqual(table.get("k").json(), {"n": 11})
 
+    def test_the_answers_to_a_double_click_are_one_entry(self) -> None:
+        table, seen = self.opened({"n": 10})
+        for saved in [table.save(seen, {"n": 10, "paid": True}) for _ in range(2)]:
+            table.save(saved, {"n": 11, "paid": True})
+        self.assertEqual(table.get("k").json(), {"n": 11, "paid": True})
+
     def test_going_back_to_an_earlier_value_is_a_new_edit(self) -> None:
         table, seen = self.opened({"n": 10})
         for n in (11, 12, 11):

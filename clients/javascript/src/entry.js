@@ -159,9 +159,8 @@ export class Entry extends StoredValue {
 }
 
 /**
- * Returns the entry of a new read, or of a save. Its `raw` gets a random `read_id`, by which `save` tells a double
- * click from two edits with one context. Two people may have read the same version. And a device that is told to tick a
- * box and to clear it again drops both saves, and so answers with the same context each time.
+ * Returns the entry of a new read. Its `raw` gets a random `read_id`, by which `save` tells two people's forms from a
+ * double click.
  * @param {Record<string, any>} json
  */
 export function entryOfRead(json) {

@@ -21,8 +21,8 @@ const MAX_BYTES = 2 << 20, SAVE_BYTES = 256;
  */
 export function nameOfSave(table, { key, context, raw, pending, value: base }, value, ttl) {
   const entry = JSON.stringify([table, toBase64(key), context, raw?.read_id]);
-  // A pending write may have had several values with one context.
-  const ofBase = pending && base ? hashOf(base) : [];
+  // The entries of a live view have no read ID, and a waiting write may have had several values with one context.
+  const ofBase = !raw?.read_id && pending && base ? hashOf(base) : [];
   return { entry, edit: JSON.stringify([ttl, value.length, ...hashOf(value), ...ofBase]) };
 }
 

@@ -2,7 +2,7 @@
 
 import { editedBytes } from "./digits.js";
 import { dataField, isEqual, toBytes, valueBytes } from "./encoding.js";
-import { Entry, entryOfRead } from "./entry.js";
+import { Entry } from "./entry.js";
 import { KvnodeError, UnconfirmedSaveError } from "./errors.js";
 import { saveKey } from "./idempotency.js";
 import { refuseUnknown, writeRequest } from "./options.js";
@@ -44,7 +44,8 @@ export async function save(transport, { path, isAbsent }, given, value, { ttl, a
     const { entries: [written], pending } = await reply.json();
     const { context, conflict, overlaps, num_overlaps, key_deleted } = written;
     const own = { ...dataField("key", seen.key), ...dataField("value", body), state: "single" };
-    return entryOfRead({ ...own, context, pending, conflict, overlaps, num_overlaps, key_deleted });
+    // A device drops two saves that cancel each other, and so answers different ones with the same context.
+    return new Entry({ ...own, context, pending, conflict, overlaps, num_overlaps, key_deleted, read_id: id.text });
   };
   const id = saveKey(idempotencyKey), { saves } = transport;
   const isOfNoRead = seen.context === ABSENT_CONTEXT || seen.context === NO_VERSION_CONTEXT; // see entryOfBase

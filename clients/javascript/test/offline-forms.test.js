@@ -53,6 +53,38 @@ test("a save that a later one has cancelled can be made again", LIMIT, async (t)
   assert.equal(await count(), 11);
 });
 
+test("two saves in a row count once if both are repeated", LIMIT, async (t) => {
+  const { table, seen, count } = await openForm(t);
+  for (let click = 0; click < 2; click++) {
+    await table.save(await table.save(seen, { n: 10, paid: true }), { n: 11, paid: true });
+    assert.equal(await count(), 11);
+  }
+});
+
+test("a save that has cancelled a waiting one counts once if it is repeated", LIMIT, async (t) => {
+  const { browser, table, seen, count } = await openForm(t);
+  browser.goOffline();
+  const form = await table.save(seen, { n: 11 });
+  await table.save(form, { n: 10 });
+  await remote.put(seen.key, { n: 11 });
+  await count();
+  await table.save(form, { n: 10 });
+  assert.equal(await count(), 11);
+});
+
+test("the save of a new read is no repetition, although that has an earlier context and value", LIMIT, async (t) => {
+  const { browser, table, seen, count } = await openForm(t);
+  browser.goOffline();
+  const add = (n) => table.modify(seen.key, (entry) => ({ n: entry.json().n + n }));
+  await table.save(seen, { n: 11 });
+  await table.save(await table.get(seen.key), { n: 12 });
+  await add(-1);
+  const form = await table.get(seen.key);
+  await add(5);
+  await table.save(form, { n: 12 });
+  assert.equal(await count(), 17);
+});
+
 test("going back to an earlier value is a new edit", LIMIT, async (t) => {
   const { table, seen, count } = await openForm(t);
   for (const n of [11, 12, 11]) await table.save(seen, { n });

@@ -75,6 +75,10 @@ func (l *List) Save(ctx context.Context, store kv.KeyStore, table string, seen k
 	}
 	saved, err = kv.Save(kv.WithCallOptions(ctx, call), store, table, seen, value, opts...)
 	l.end(s, err)
+	if err == nil && saved.ReadID == 0 {
+		// A button makes two saves in a row. On a double click, the second is a repetition too.
+		saved.ReadID = xxh3.HashString(s.idempotencyKey) | 1
+	}
 	return saved, err
 }
 

@@ -56,3 +56,17 @@ func TestOnlyRecentSavesThatMayCountAreRepeated(t *testing.T) {
 		require.True(t, isRepeated("in doubt"))
 	})
 }
+
+func TestOnlyARepetitionReturnsTheReadIDOfAnEarlierSave(t *testing.T) {
+	var list recentsaves.List
+	seen := kv.Entry{Key: "k", Value: []byte("old"), State: kv.Single, Context: "c", ReadID: 1, Siblings: make([]kv.Version, 1)}
+	idOfSave := func(value string) uint64 {
+		saved, err := list.Save(t.Context(), &recorder{}, "t", seen, []byte(value))
+		require.NoError(t, err)
+		require.NotZero(t, saved.ReadID)
+		return saved.ReadID
+	}
+	first := idOfSave("a")
+	require.Equal(t, first, idOfSave("a"))
+	require.NotEqual(t, first, idOfSave("b"))
+}

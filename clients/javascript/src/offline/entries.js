@@ -20,6 +20,7 @@ import { idOf, isASCII, keyBytes } from "./wire.js";
  * @property {boolean} [isInternal] Only an editor or a provider gets it. It then has no siblings, and shares the bytes
  *   of the row or the write, so their text and their hash are known.
  * @property {boolean} [isTyped] The rules of queue/joins.js apply.
+ * @property {boolean} [isRead] It gets a read ID. Those of a live view have none, since they follow the key.
  */
 
 const CONTEXT = /^pending\.(\w+)\.(\d+)\.([\d-]*)(m?)\.(?<context>[\w-]*)(?:~(?<created>\d+))?(?:\.([\w-]+))?$/;
@@ -50,16 +51,16 @@ export async function copyOf(step, table, key) {
  * @param {Row | undefined} stored
  * @param {Use} [use]
  */
-export function entryOf(step, table, key, stored, { isTyped, isInternal } = {}) {
+export function entryOf(step, table, key, stored, { isTyped, isInternal, isRead } = {}) {
   const { queue, meta, now } = step, write = queue.shown(idOf({ table, key }), isTyped);
-  const newEntry = isInternal ? internalEntry : plainEntry;
+  const newEntry = isInternal ? internalEntry : plainEntry, ofRead = isRead && { read_id: newReadID() };
   if (write) {
     const { value, origin } = queue.show(write, now), expires = timestamp(write.expires);
-    return newEntry(key, value, { context: contextOf(meta.issuer, origin), pending: true, expires });
+    return newEntry(key, value, { context: contextOf(meta.issuer, origin), pending: true, expires, ...ofRead });
   }
   const row = unlessExpired(step, stored);
   const context = contextOf(meta.issuer, { tableID: meta.tables.get(table)?.copy?.id ?? 0n, positions: [], context: row?.context });
-  if (!row) return newEntry(key, null, { context });
+  if (!row) return newEntry(key, null, { context, ...ofRead });
   const { state, reason, conflict, overlaps, numOverlaps, persistent, base } = row;
   const expires = timestamp(row.expires / 1000);
   if (isInternal) return internalEntry(key, row.value, { context, state, expires });
@@ -73,14 +74,15 @@ export function entryOf(step, table, key, stored, { isTyped, isInternal } = {}) 
   };
   return plainEntry(key, row.value, {
     context, state, reason: reason || undefined, conflict, overlaps, num_overlaps: numOverlaps, persistent,
-    expires, siblings: row.siblings.map(sibling), base: base && sibling(base),
+    expires, siblings: row.siblings.map(sibling), base: base && sibling(base), ...ofRead,
   }, encoded);
 }
 
 /**
- * Returns the entry with a writer's own value, for its next save.
+ * Returns the entry with a writer's own value, for its next save. Two saves that cancel each other leave no write, so
+ * only its read ID may tell it from an earlier entry. A repetition passes the ID of the first answer.
  * @param {Step} step
- * @param {{table: string, key: Key, value: Bytes}} saved
+ * @param {{table: string, key: Key, value: Bytes, readID?: string}} saved
  * @param {Origin} origin
  * @param {Use} [use]
  */
@@ -88,7 +90,7 @@ export function savedEntry({ meta, queue }, saved, origin, { isInternal } = {}) 
   const last = queue.last(idOf(saved)), lost = last?.merged === null && { key_deleted: true };
   const fields = { context: contextOf(meta.issuer, origin), pending: Boolean(last), ...lost };
   if (isInternal) return internalEntry(saved.key, saved.value, fields);
-  return plainEntry(saved.key, saved.value, { ...fields, read_id: newReadID() });
+  return plainEntry(saved.key, saved.value, { ...fields, read_id: saved.readID ?? newReadID() });
 }
 
 /**

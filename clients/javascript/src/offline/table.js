@@ -58,7 +58,7 @@ export class DeviceTable extends TableHistory {
   /** @type {WeakSet<object>} The entries whose saves have not returned. */
   #saving = new WeakSet();
   #hasWarned = false;
-  /** @type {RecentSaves<Promise<Origin | undefined>>} A save that has failed has no origin. */
+  /** @type {RecentSaves<Promise<{origin: Origin, readID: string} | undefined>>} A save that has failed has neither. */
   #saves = new RecentSaves();
   #isForTyping = false;
   /** Resolves once the editors and providers that were closed have made their last saves. */
@@ -82,7 +82,7 @@ export class DeviceTable extends TableHistory {
     const own = toKey(key);
     return this.#transact("read", async (step) => {
       checkAccess(step, this.name, own, "read");
-      const entry = await this.#entryOf(step, own);
+      const entry = await this.#entryOf(step, own, { isRead: !this.#isForTyping });
       const isLoaded = entry.exists || entry.pending || this.#store.caughtUp.includes(this.name, own);
       return isLoaded ? entry : new Entry({ ...entry.raw, loaded: false });
     }, { signal });
@@ -197,15 +197,15 @@ export class DeviceTable extends TableHistory {
   async #saveOnce(seen, value, ttl, write) {
     const name = nameOfSave(this.name, seen, value, ttl), key = toKey(seen.key);
     for (let earlier; (earlier = this.#saves.get(name)?.note); this.#saves.forget(name, earlier)) {
-      const origin = await earlier;
+      const { origin, readID } = await earlier ?? {};
       const saved = origin && await this.#transact("read", async (step) => {
-        const own = { table: this.name, key, value }, shown = await this.#entryOf(step, key);
+        const own = { table: this.name, key, value, readID }, shown = await this.#entryOf(step, key);
         return isTakenBack(step, { id: idOf(own), seen, origin }, shown) ? undefined : savedEntry(step, own, origin);
       });
       if (saved) return saved;
     }
     const written = write();
-    this.#saves.add(name, written.then(({ origin }) => origin, () => undefined));
+    this.#saves.add(name, written.then(({ origin, saved }) => ({ origin, readID: saved.raw.read_id }), () => undefined));
     return (await written).saved;
   }
 
@@ -383,10 +383,11 @@ export class DeviceTable extends TableHistory {
   /**
    * @param {Step} step
    * @param {Key} key
+   * @param {{isRead?: boolean}} [use]
    */
-  async #entryOf(step, key) {
+  async #entryOf(step, key, use) {
     const row = await step.row(this.name, key);
-    return entryOf(step, this.name, key, row, { isInternal: this.#isForTyping, isTyped: this.#isTyped(step) });
+    return entryOf(step, this.name, key, row, { ...use, isInternal: this.#isForTyping, isTyped: this.#isTyped(step) });
   }
 
   /**
@@ -478,7 +479,7 @@ function isTakenBack({ queue }, { id, seen, origin }, shown) {
   const position = Math.max(...origin.positions), ownHash = hashOfKey(id);
   const isDiscarded = queue.header.dropped?.some(([first, last, hash]) => hash === ownHash && first <= position && position <= last);
   const isQueued = queue.undeliveredOf(id).some((write) => positionsOf(write).includes(position));
-  const isCancelled = !isQueued && !queue.versions.has(position);
+  const isCancelled = origin.positions.length > 0 && !isQueued && !queue.versions.has(position);
   // The value alone does not say it either. A form saves 10 as 11, and somebody else has subtracted one.
   const isAsSeen = isEqual(shown.value, seen.value) && (shown.context === seen.context || isCancelled);
   return isDiscarded || isAsSeen || !shown.exists && !seen.exists;

@@ -89,7 +89,7 @@ class Entry(StoredValue):
     and stays deleted.
 
     To store an entry, use `json.dumps(entry.raw)`. `Entry(json.loads(text))` restores it. A read or a save adds a
-    random `read_id` to `raw`, by which `save` tells two people's forms from a double click.
+    `read_id` to `raw`, by which `save` tells two people's forms from a double click.
     """
 
     def __init__(self, raw: dict[str, Any]) -> None:
@@ -114,7 +114,7 @@ class Entry(StoredValue):
 
 
 def read_entry(raw: dict[str, Any]) -> Entry:
-    """Return the entry of a new read, or of a save. A device may answer different saves with one context."""
+    """Return the entry of a new read."""
     return Entry(raw | {"read_id": os.urandom(8).hex()})
 
 

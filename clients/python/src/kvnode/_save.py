@@ -9,7 +9,7 @@ from typing import Any
 
 from ._encoding import Data, IdempotencyKey, Value, data_field, idempotency_header, value_bytes, without_none
 from ._errors import KvnodeError
-from ._results import Entry, read_entry
+from ._results import Entry
 
 ABSENT_CONTEXT = "absent"
 """Stands for the context of an absent key whose read returned none, as at a read replica."""
@@ -68,9 +68,10 @@ def entry_of_base(key: Data, base: Value | None) -> Entry:
     return Entry(data_field("key", key) | value | {"state": "single", "context": NO_VERSION_CONTEXT})
 
 
-def saved_entry(seen: Entry, value: bytes, response: Mapping[str, Any]) -> Entry:
+def saved_entry(seen: Entry, value: bytes, key: SaveKey, response: Mapping[str, Any]) -> Entry:
     """Return the entry from which the next save starts. It has the caller's own value, and not the merged one."""
     written = response["entries"][0]
     merge = {name: written.get(name) for name in ("context", "conflict", "overlaps", "num_overlaps", "key_deleted")}
     own = data_field("key", seen.key) | data_field("value", value) | {"state": "single"}
-    return read_entry(without_none({**own, **merge, "pending": response.get("pending")}))
+    # A device drops two saves that cancel each other, and so answers different ones with the same context.
+    return Entry(without_none({**own, **merge, "pending": response.get("pending"), "read_id": key.text}))

@@ -260,7 +260,7 @@ class Table:
     async def _save(self, seen: Entry, body: bytes, key: SaveKey, ttl: TTL | None, ack: Ack | None) -> Entry:
         options = WriteOptions(context=seen.context or ABSENT_CONTEXT, idempotency_key=key.text, ttl=ttl, ack=ack)
         reply = await self._transport.send_save(self._put_request(seen.key, body, options), seen.value, key)
-        saved = saved_entry(seen, body, await reply.json())
+        saved = saved_entry(seen, body, key, await reply.json())
         self._transport.remembered.put(self.name, to_bytes(seen.key), saved.context, body)
         return saved
 
