@@ -108,7 +108,7 @@ type planRules struct {
 func (sh *sharedState) planRules(t *table) planRules {
 	hasOlderMember := sh.store.hasPeerBefore(level17)
 	return planRules{
-		HidesDeletes: t.options.Deletes != kv.VisibleDeletes, HasOlderMember: hasOlderMember,
+		HidesDeletes: t.options.Deletes != kv.VisibleDeletes, DatesLastByDelete: hasOlderMember,
 		skipsDeletedCreations: t.mergesDeletesOfValues() && !hasOlderMember,
 	}
 }

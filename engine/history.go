@@ -254,7 +254,7 @@ func (s historyStamper) StampsOf(e *history.Edit) (fieldstamp.List, error) {
 	}
 	// The history has only the first attempt at a write, but a replay must have the doubts that the nodes have had.
 	earliest := e.Time
-	if isOfOldRead := e.Read != 0; isOfOldRead && e.Device == "" {
+	if e.Read != 0 && e.Device == "" {
 		earliest = merge.EarliestAttempt(e.Read, e.Accepted, 0)
 	}
 	var stamps fieldstamp.Union

@@ -188,8 +188,9 @@ func (s *Store) NotesFor(k *Key, e *Edit, d *Draft, v Version, isSettlement bool
 		return newNotes(stamps.List(), encodeLostRead(e.LostRead), d.role)
 	}
 	leavesSibling := slices.ContainsFunc(k.Versions, func(v Version) bool { return !d.Replaces(v.Dot) })
-	// Otherwise the record says what the client has read. But it cannot date versions that have not arrived.
-	if needsLastRead := leavesSibling || len(d.record.Past) == 0 || d.IsAhead; needsLastRead && e.Overlaps == nil {
+	isOfOldRead := leavesSibling || len(d.record.Past) == 0
+	mayMeetAbsentEdit := d.IsAhead || s.view.hasAbsentMembers()
+	if (isOfOldRead || mayMeetAbsentEdit) && e.Overlaps == nil {
 		return notesWithLastRead(stamps.List(), e.lastReadForNotes(v.Time()), d.role)
 	}
 	return newNotes(stamps.List(), e.Overlaps.encode(), d.role)

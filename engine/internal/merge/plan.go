@@ -46,7 +46,8 @@ type step struct {
 	// last is the last value of the edit, if its role says that it has one.
 	last  datedLast
 	isRun bool
-	// timeOfBase is as in the function TimeOfBase, or 0 if it is not known.
+	// timeOfBase is as in the function TimeOfBase. It comes only from the edit's notes, which version 0.4.0 never gets. So a key's
+	// result does not change when the last member is upgraded.
 	timeOfBase clock.Timestamp
 	// since and until are what the start and the end of a run contain.
 	since, until Vector
@@ -329,10 +330,6 @@ func stepOf(r *Record) step {
 		s.base.Stamp = r.Rank.Stamp
 	case r.Base.Kind == Present:
 		s.base.Stamp = s.timeOfBase
-	}
-	// A partial write has only the rank of its parent. A restored one may stand for a run, and have the rank of its start.
-	if rankHasRead := r.Rank.Class == Current && !r.IsPartial && !r.IsRestored(); rankHasRead && s.timeOfBase == 0 {
-		s.timeOfBase = r.Rank.Stamp
 	}
 	if r.EditStamp != 0 { // the parent may have arrived after this edit was made
 		s.base.Stamp = min(s.base.Stamp, r.EditStamp-1)

@@ -44,9 +44,8 @@ func (v Vector) coversOrigin(o fieldstamp.Origin) bool {
 type Rules struct {
 	// HidesDeletes lets a value win against a delete without a call of the handler.
 	HidesDeletes bool
-	// HasOlderMember gives the results of a member of version 0.4.0. That dates a last value by its delete, and passes the
-	// same stamps to every call.
-	HasOlderMember bool
+	// DatesLastByDelete gives a last value the time of its delete, as a member of version 0.4.0 does.
+	DatesLastByDelete bool
 }
 
 // Run carries out the plan. The result is Present or Absent. The errors are those of the handler, and
@@ -118,7 +117,7 @@ func (r runner) applyStep(result Version, last datedLast, s step) (Version, erro
 	}
 	// The stamps of the last value went with the delete, so those of the edit would make it win however old it is.
 	result.Value = last.value
-	if last.time != 0 && !r.rules.HasOlderMember {
+	if last.time != 0 && !r.rules.DatesLastByDelete {
 		// The office sets a price on Monday, and deletes the key on Wednesday. With the time of that delete, its price would
 		// win against a device's from Tuesday.
 		result.EditStamp = min(last.time, result.Time())
@@ -175,7 +174,7 @@ func (r runner) call(result, edit, base Version) (_ Version, err error) {
 // that the device has corrected. But the device's base is older than any attempt at it.
 func (r runner) stampsOfStep() fieldstamp.List {
 	s := &r.pending[0]
-	if s.timeOfBase == 0 || r.rules.HasOlderMember {
+	if s.timeOfBase == 0 {
 		return r.stamps
 	}
 	return r.stamps.ForEdit(s.timeOfBase, s.edit.Time())

@@ -449,7 +449,7 @@ func (h *history) sortParents(r *Record) {
 }
 
 // newestParent returns the newest timestamp among the parents that are known here. One that is too
-// low only delays collection, since the write's last read then dates its base.
+// low only delays collection.
 func (h *history) newestParent(k *Key, r *Record) (newest clock.Timestamp) {
 	for _, d := range r.Parents {
 		if p := h.find(d); p != nil {

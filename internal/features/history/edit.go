@@ -85,7 +85,7 @@ type Details struct {
 	// Creation is the creation time of the edited value in Unix milliseconds, by which erasures apply. It is 0 for long ago.
 	Creation int64 `cbor:"5,keyasint,omitempty"`
 	// Read is the time of the newest version that a delete has seen. If it is 0, the store looks for Edit.Parents.
-	// A change has it only if its read was outdated: see merge.TimeOfBase.
+	// A change has it only if it may have met another: see merge.TimeOfBase.
 	Read   clock.Timestamp `cbor:"6,keyasint,omitempty"`
 	IsUndo bool            `cbor:"7,keyasint,omitempty"`
 	// LacksBase is set if the node did not know what the author had read.
