@@ -1,8 +1,10 @@
 // Real nodes on free loopback ports, and stores that reach them. KVNODE names the binary.
 
 import { execFileSync } from "node:child_process";
-import { setMaxListeners } from "node:events";
+import { randomInt } from "node:crypto";
+import { once, setMaxListeners } from "node:events";
 import { cpSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
@@ -18,6 +20,23 @@ process.on("exit", () => rmSync(directory, { recursive: true, force: true, maxRe
 
 export const command = (...args) => execFileSync(process.env.KVNODE, args, { encoding: "utf8", cwd: directory, stdio: "pipe" }).trim();
 
+const ANY_ROUTE = "127.0.0.1:0";
+
+/** A node keeps its route. While it is down, the system could give a port of its own range to an outgoing connection. */
+async function freeRoute() {
+  for (;;) {
+    const port = randomInt(10_000, 20_000), server = createServer().listen(port, "127.0.0.1");
+    try {
+      await once(server, "listening");
+    } catch (error) {
+      if (error.code === "EADDRINUSE") continue;
+      throw error;
+    }
+    await once(server.close(), "close");
+    return `127.0.0.1:${port}`;
+  }
+}
+
 export class Node {
   static #count = 0;
   #data = join(directory, String(Node.#count++));
@@ -27,11 +46,12 @@ export class Node {
     const isDevice = flags.includes("--follow");
     this.flags = ["--name", name, ...flags.includes("--join") || isDevice ? flags : [...flags, "--ready-wait=10ms"]];
     if (flags.includes("--users") && !isDevice) this.flags.push("--cluster-secret-file", "cluster.secret");
-    this.route = isDevice ? undefined : "127.0.0.1:0";
+    this.route = isDevice ? undefined : ANY_ROUTE;
   }
 
   /** Starts the node, with its data if it has run before. It gets a new URL. */
   async start() {
+    if (this.route === ANY_ROUTE) this.route = await freeRoute();
     const route = this.route ? ["--route", this.route] : [];
     const args = ["start", "--http=127.0.0.1:0", ...route, "--data", this.#data, ...this.flags];
     const node = this.#process = new NodeProcess(process.env.KVNODE, args, { cwd: directory });
