@@ -85,7 +85,9 @@ func TestHistoriesOfEditsWithRareCases(t *testing.T) {
 		"a value beside a hidden delete is edited elsewhere":  90001711,
 		"a restore finds its document, which is then edited":  89001422,
 	} {
-		_, err := sim.Run(t.Context(), editOptions(seed))
-		require.NoError(t, err, name)
+		t.Run(name, func(t *testing.T) {
+			_, err := sim.Run(t.Context(), editOptions(seed))
+			require.NoError(t, err)
+		})
 	}
 }

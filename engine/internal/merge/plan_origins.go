@@ -1,6 +1,10 @@
 package merge
 
-import "github.com/kvnode/kvnode/clock"
+import (
+	"slices"
+
+	"github.com/kvnode/kvnode/clock"
+)
 
 // Two clusters that began separately may each have created and edited a key, and collected its records. Their versions
 // have no edit in common, so either can be applied to the other as one creation. The caller knows which writes each
@@ -35,9 +39,12 @@ func (f *originFinder) of(d clock.Dot) Origins {
 		return set
 	}
 	f.found[d] = anyOrigin // in case damaged records form a cycle
-	set := f.beforeMeeting(d)
-	if set == 0 {
-		set = f.ofParents(f.find(d))
+	set, ofParents := f.beforeMeeting(d), f.ofParents(f.find(d))
+	// Two clusters have met, and one edits its own value before the other's has arrived. If they then meet a third, the
+	// record of that names both as the origins of the edit.
+	areParentsNarrower := ofParents != 0 && ofParents&^set == 0
+	if set == 0 || areParentsNarrower {
+		set = ofParents
 	}
 	f.found[d] = set
 	return set
@@ -66,10 +73,18 @@ func (p *planner) addIfUnrelated(r *Record) (isAdded bool) {
 	set := p.origins.of(r.Dot)
 	// The set is empty if the write descends only from creations after the clusters met. It would then be disjoint from
 	// the result's set even if the result had some of the write's ancestors, which would count twice.
-	if set == 0 || !areDisjoint(set, p.contained) {
+	if set == 0 || !areDisjoint(set, p.contained) || p.sharesLaterEdit(r) {
 		return false
 	}
 	p.steps, p.contained = append(p.steps, step{edit: r.Version, base: Version{Value: Value{Kind: Absent}}}), p.contained|set
 	p.include(r)
 	return true
+}
+
+// sharesLaterEdit reports whether both the result and r contain an edit that belongs to no cluster. A new member creates
+// the key after two clusters have met, and each of them edits that value together with its own.
+func (p *planner) sharesLaterEdit(r *Record) bool {
+	return slices.ContainsFunc(p.all(), func(o *Record) bool {
+		return r.Past.Covers(o.Dot) && p.origins.of(o.Dot) == 0 && (p.has(o.Dot) || p.hasDuplicateOf(o))
+	})
 }
