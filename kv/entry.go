@@ -148,7 +148,7 @@ type Entry struct {
 	KeyDeleted bool `json:",omitzero"`
 	// Pending reports that a device shows a write of its own, which its copy of the table lacks.
 	Pending bool
-	// ReadID is random for each read. By it, the method Save tells two people's forms from a double click.
+	// ReadID differs for each read and each new save. By it, the method Save tells two people's forms from a double click.
 	ReadID uint64 `json:",string,omitzero"`
 }
 

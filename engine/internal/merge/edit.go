@@ -57,7 +57,7 @@ type Edit struct {
 	ReadTime clock.Timestamp
 	// RetryAgeAsSent keeps RetryAge once the node has found that it has no earlier attempt. Another node may.
 	RetryAgeAsSent int64
-	// LastRead is what the client has seen of the edits of others.
+	// LastRead is what the client has seen of the edits of others. Its times also date the base in merges.
 	LastRead LastRead
 	// ReadCreated is for the caller. It is 0, or the creation time in the context, in Unix milliseconds.
 	ReadCreated int64

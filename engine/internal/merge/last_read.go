@@ -48,11 +48,8 @@ func JoinLastReads(reads []LastRead) LastRead {
 	var newest int64
 	var past originVector
 	for _, read := range reads {
-		decoded := read.decode()
-		newest = max(newest, decoded.newest)
-		for _, o := range decoded.past {
-			past = past.with(o)
-		}
+		time, _ := read.parse(&past)
+		newest = max(newest, time)
 	}
 	return encodeLastRead(newest, past)
 }
@@ -80,11 +77,11 @@ func (e *Edit) lastReadForNotes(made clock.Timestamp) LastRead {
 		return e.LastRead
 	}
 	// The answer to a repetition has no time if the first attempt has been replaced since.
-	ownWrite := uint64(cmp.Or(e.ReadTime, made).Time().UnixMilli())
-	if newest, _ := binary.Uvarint([]byte(e.LastRead)); ownWrite <= newest {
+	ownWrite := cmp.Or(e.ReadTime, made).Time().UnixMilli()
+	if newest, _ := e.LastRead.parse(nil); ownWrite <= newest {
 		return e.LastRead
 	}
-	return LastRead(appendOrigin([]byte(e.LastRead), fieldstamp.Origin{Actor: ownWriteActor, Counter: ownWrite}))
+	return LastRead(appendOrigin([]byte(e.LastRead), fieldstamp.Origin{Actor: ownWriteActor, Counter: uint64(ownWrite)}))
 }
 
 // TimeOfBase returns 0 unless a version has a last read. No write in its base is newer than that time, except those of
@@ -94,29 +91,25 @@ func TimeOfBase(v Version) clock.Timestamp {
 	if read == "" {
 		return 0
 	}
-	decoded := read.decode()
-	endOfMillisecond := clock.Timestamp(max(decoded.newest, decoded.ownWrite)+1)<<16 - 1
+	newest, ownWrite := read.parse(nil)
+	endOfMillisecond := clock.Timestamp(max(newest, ownWrite)+1)<<16 - 1
 	return min(endOfMillisecond, v.Time()-1)
 }
 
-// decodedRead is a LastRead. Its times are in Unix milliseconds.
-type decodedRead struct {
-	newest, ownWrite int64
-	past             originVector
-}
-
-func (r LastRead) decode() (d decodedRead) {
+// parse returns the two times in Unix milliseconds, and adds the version vector to past, unless that is nil.
+func (r LastRead) parse(past *originVector) (newest, ownWrite int64) {
 	p := varfield.NewParser([]byte(r), io.ErrUnexpectedEOF)
-	d.newest = int64(p.Number())
+	newest = int64(p.Number())
 	for len(p.Left()) > actorOfOriginBytes {
 		o := fieldstamp.Origin{Actor: binary.BigEndian.Uint32(p.Take(actorOfOriginBytes)), Counter: p.Number()}
-		if o.Actor == ownWriteActor {
-			d.ownWrite = int64(o.Counter)
-		} else {
-			d.past = d.past.with(o)
+		switch {
+		case o.Actor == ownWriteActor:
+			ownWrite = int64(o.Counter)
+		case past != nil:
+			*past = past.with(o)
 		}
 	}
-	return d
+	return newest, ownWrite
 }
 
 // originVector is a version vector with actors as in field stamps, sorted by them.

@@ -174,9 +174,6 @@ func (r runner) call(result, edit, base Version) (_ Version, err error) {
 // that the device has corrected. But the device's base is older than any attempt at it.
 func (r runner) stampsOfStep() fieldstamp.List {
 	s := &r.pending[0]
-	if s.timeOfBase == 0 {
-		return r.stamps
-	}
 	return r.stamps.ForEdit(s.timeOfBase, s.edit.Time())
 }
 

@@ -1,7 +1,7 @@
 package merge
 
-// What the client of a write had seen. No merge depends on this, and nodes may know different amounts of it. It tells
-// whose changes a removal has discarded unseen.
+// What the client of a write had seen. It tells whose changes a removal has discarded unseen. Nodes may know different
+// amounts of it, so no merge depends on a Seen. Merges use only the times of the last read in a write's notes (last_read.go).
 
 import (
 	"math"
@@ -35,9 +35,8 @@ type ancestryGap struct {
 func (s *Store) SeenBy(key string, call Stamps) Seen {
 	seen := Seen{writes: map[fieldstamp.Origin]bool{}, author: call.read.Author.Writer()}
 	if read := NotesOf(call.read).lastRead(); read != "" {
-		decoded := read.decode()
 		seen.hasLastRead = true
-		seen.newest, seen.past = decoded.newest, decoded.past
+		seen.newest, _ = read.parse(&seen.past)
 	}
 	for next := []clock.Dot{call.read.Dot}; len(next) > 0; next = next[1:] {
 		origin := fieldstamp.OriginOf(next[0])

@@ -70,9 +70,6 @@ func (r *replay) stampsFor(e *Edit) (fieldstamp.List, error) {
 		}
 		all.AddVersion(stamps, 0)
 	}
-	if e.Read == 0 {
-		return all.List(), nil
-	}
 	return all.List().ForEdit(e.Read, e.Time), nil
 }
 

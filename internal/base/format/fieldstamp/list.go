@@ -40,8 +40,11 @@ func (l List) IsFull() bool {
 
 // ForEdit returns the list for the merge of an edit, given the times of its base and of itself. The edit has seen no attempt
 // at a write whose earliest time is after its base. So a change of that write which is newer than the edit counts as
-// certainly newer: its earliest time becomes its time.
+// certainly newer: its earliest time becomes its time. base is 0 if that time is not known.
 func (l List) ForEdit(base, edit clock.Timestamp) List {
+	if base == 0 {
+		return l
+	}
 	var changed []byte
 	for at, end := headerBytes, l.endOfStamps(); at+stampBytes <= end; at += stampBytes {
 		s := l.stampAt(at)
