@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -70,7 +71,9 @@ func (b *boot) noteMeeting(h hello) {
 		}
 	}
 	if len(rec.Clocks) > 0 {
-		_, events, err := b.shared.putCatalogue(catalogue.KeyMeeting+b.shared.cfg.Actor.String(), b.shared.codec.Encode(rec), b.shared.stamp())
+		// The key differs for each meeting, because only the record of an earlier one tells the clusters of that apart.
+		key := fmt.Sprintf("%s%s/%d", catalogue.KeyMeeting, b.shared.cfg.Actor, len(ours))
+		_, events, err := b.shared.putCatalogue(key, b.shared.codec.Encode(rec), b.shared.stamp())
 		b.shared.reportWritten(events, err)
 	}
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// KeyMeeting begins the key of a Meeting record, which continues with the actor that wrote it. Levels before 14
-// ignore it.
+// KeyMeeting begins the key of a Meeting record, which continues with the actor that wrote it. Readers do not
+// parse the rest.
 const KeyMeeting = "j/"
 
 // Identity says where the data of a cluster come from.

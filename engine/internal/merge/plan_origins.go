@@ -73,18 +73,37 @@ func (p *planner) addIfUnrelated(r *Record) (isAdded bool) {
 	set := p.origins.of(r.Dot)
 	// The set is empty if the write descends only from creations after the clusters met. It would then be disjoint from
 	// the result's set even if the result had some of the write's ancestors, which would count twice.
-	if set == 0 || !areDisjoint(set, p.contained) || p.sharesLaterEdit(r) {
+	if set == 0 || !areDisjoint(set, p.contained) || p.sharesAncestorWith(r) {
 		return false
 	}
-	p.steps, p.contained = append(p.steps, step{edit: r.Version, base: Version{Value: Value{Kind: Absent}}}), p.contained|set
+	switch {
+	case !p.hasDuplicateOf(r):
+		p.addCreation(r.Version)
+	case r.Base.Kind == Absent:
+		// A client has sent one creation to both clusters, and the result has the other attempt. This one adds nothing.
+	case r.Base.Kind == Present && len(r.Parents) > 0:
+		// Each cluster has applied its attempt to its own value, because a plugin checks writes. Only that value is missing.
+		base := stepOf(r).base
+		base.Dot = r.Parents[0]
+		p.addCreation(base)
+	default:
+		return false
+	}
+	p.contained |= set
 	p.include(r)
 	return true
 }
 
-// sharesLaterEdit reports whether both the result and r contain an edit that belongs to no cluster. A new member creates
-// the key after two clusters have met, and each of them edits that value together with its own.
-func (p *planner) sharesLaterEdit(r *Record) bool {
+func (p *planner) addCreation(v Version) {
+	p.steps = append(p.steps, step{edit: v, base: Version{Value: Value{Kind: Absent}}})
+}
+
+// sharesAncestorWith reports whether the result has an edit that r contains too, although their origins are disjoint. That
+// is a creation that belongs to no cluster, because a new member has made it after the meeting, or an edit of which each
+// cluster has accepted an attempt.
+func (p *planner) sharesAncestorWith(r *Record) bool {
 	return slices.ContainsFunc(p.all(), func(o *Record) bool {
-		return r.Past.Covers(o.Dot) && p.origins.of(o.Dot) == 0 && (p.has(o.Dot) || p.hasDuplicateOf(o))
+		isAncestor := o != r && r.Past.Covers(o.Dot)
+		return isAncestor && (p.origins.of(o.Dot) == 0 && p.has(o.Dot) || p.hasDuplicateOf(o))
 	})
 }

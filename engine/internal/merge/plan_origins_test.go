@@ -71,3 +71,75 @@ func TestFallbackPlanCountsACreationThatBothClustersHaveReadOnce(t *testing.T) {
 		})
 	}
 }
+
+// A client sends one creation of 50 to two clusters that have met, but have not exchanged their values of 100 and 10.
+func TestFallbackPlanCountsAttemptsAtBothClustersOnce(t *testing.T) {
+	ofA, ofB := counterBy(1, 7, 100), counterBy(2, 4, 10)
+	attempt := func(r merge.Record) merge.Record {
+		r.ID = firstID()
+		return r
+	}
+	creation := func(r merge.Record) merge.Record {
+		r.Base = merge.Value{Kind: merge.Absent}
+		return attempt(r)
+	}
+	rebasedA, rebasedB := counterBy(1, 8, 150), counterBy(2, 9, 60)
+	createdA, createdB := counterBy(1, 8, 50), counterBy(2, 9, 50)
+	editA, editB := counterBy(1, 11, 151), counterBy(2, 12, 62)
+	for name, c := range map[string]struct {
+		records  []merge.Record
+		siblings []merge.Version
+		want     byte
+	}{
+		"each is rebased on its cluster's value": {
+			[]merge.Record{attempt(recordOf(rebasedA, 100, ofA)), attempt(recordOf(rebasedB, 10, ofB))},
+			[]merge.Version{rebasedA, rebasedB}, 160,
+		},
+		"each is rebased and then edited": {
+			[]merge.Record{
+				attempt(recordOf(rebasedA, 100, ofA)), attempt(recordOf(rebasedB, 10, ofB)),
+				recordOf(editA, 150, rebasedA), recordOf(editB, 60, rebasedB),
+			},
+			[]merge.Version{editA, editB}, 163,
+		},
+		"each replaces its cluster's tombstone": {
+			[]merge.Record{creation(recordOf(createdA, 0, ofA)), creation(recordOf(createdB, 0, ofB))},
+			[]merge.Version{createdA, createdB}, 50,
+		},
+	} {
+		for when, later := range map[string]merge.Origins{"after the meeting": 0, "before a further meeting": 1 | 2} {
+			t.Run(name+" "+when, func(t *testing.T) {
+				var s merge.Store
+				origins := map[clock.Dot]merge.Origins{ofA.Dot: 1, ofB.Dot: 2}
+				for _, r := range c.records {
+					origins[r.Dot] = later
+				}
+				k := keyOfClusters(origins, c.siblings...)
+				s.Receive(theKey, c.records, nil, k.Versions)
+
+				plan, err := fallbackPlan(&s, k)
+				require.NoError(t, err)
+				requireSum(t, plan, c.want)
+			})
+		}
+	}
+}
+
+// The first attempt at a creation is just before the meeting, and so belongs to its cluster. The second is after it.
+func TestFallbackPlanCountsAttemptsAroundTheMeetingOnce(t *testing.T) {
+	var s merge.Store
+	ofA, ofB, first, second := counterBy(1, 7, 100), counterBy(2, 4, 10), counterBy(3, 8, 50), counterBy(4, 9, 50)
+	editA, editB := counterBy(1, 11, 151), counterBy(2, 12, 62)
+	k := keyOfClusters(map[clock.Dot]merge.Origins{ofA.Dot: 1, first.Dot: 1, ofB.Dot: 2}, editA, editB)
+	s.KeepPlace(theKey, ofA, merge.Vector{ofA.Dot})
+	s.KeepPlace(theKey, ofB, merge.Vector{ofB.Dot})
+	s.Receive(theKey, []merge.Record{
+		{Version: first, Base: merge.Value{Kind: merge.Absent}, ID: firstID()},
+		{Version: second, Base: merge.Value{Kind: merge.Absent}, ID: firstID()},
+		recordOf(editA, 150, ofA, first), recordOf(editB, 60, ofB, second),
+	}, nil, k.Versions)
+
+	plan, err := fallbackPlan(&s, k)
+	require.NoError(t, err)
+	requireSum(t, plan, 163)
+}
