@@ -69,7 +69,7 @@ func (e *Engine) applyPrepared(ctx context.Context, r writeRequest, ws []replica
 	for {
 		done, err := e.applyAfterSettlements(ctx, r, ws)
 		if lacksRead(err) {
-			done, err = e.applyFetching(ctx, r, ws)
+			done, err = e.applyFetching(ctx, r, ws, err)
 		}
 		if err == nil {
 			return done, nil
@@ -268,10 +268,10 @@ func lacksRead(err error) bool {
 }
 
 // applyFetching tries a write again while it looks for what its client has read: by merging the
-// same versions, and then at the members.
-func (e *Engine) applyFetching(ctx context.Context, r writeRequest, ws []replica.Write) (done []replica.Written, err error) {
+// same versions, and then at the members. obstacle is the error of the last attempt, which remains if nobody answers.
+func (e *Engine) applyFetching(ctx context.Context, r writeRequest, ws []replica.Write, obstacle error) (done []replica.Written, err error) {
 	t, edit := r.table, editOf(&ws[0])
-	err = merge.ErrBaseMissing
+	err = obstacle
 	try := func() bool {
 		if edit.IsMerged && !e.shared.store.mergedValues.fill(t.partition(ws[0].Key), edit) {
 			e.mergeAgain(ctx, t, ws[0].Key, edit)

@@ -84,6 +84,7 @@ func TestHistoriesOfEditsWithRareCases(t *testing.T) {
 		"a price is repeated after it has lost":               92001928,
 		"a value beside a hidden delete is edited elsewhere":  90001711,
 		"a restore finds its document, which is then edited":  89001422,
+		"a read at another cluster is fetched in vain":        97000033,
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := sim.Run(t.Context(), editOptions(seed))
