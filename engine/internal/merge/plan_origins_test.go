@@ -93,18 +93,21 @@ func TestFallbackPlanCountsAttemptsAtBothClustersOnce(t *testing.T) {
 	}{
 		"each is rebased on its cluster's value": {
 			[]merge.Record{attempt(recordOf(rebasedA, 100, ofA)), attempt(recordOf(rebasedB, 10, ofB))},
-			[]merge.Version{rebasedA, rebasedB}, 160,
+			[]merge.Version{rebasedA, rebasedB},
+			160,
 		},
 		"each is rebased and then edited": {
 			[]merge.Record{
 				attempt(recordOf(rebasedA, 100, ofA)), attempt(recordOf(rebasedB, 10, ofB)),
 				recordOf(editA, 150, rebasedA), recordOf(editB, 60, rebasedB),
 			},
-			[]merge.Version{editA, editB}, 163,
+			[]merge.Version{editA, editB},
+			163,
 		},
 		"each replaces its cluster's tombstone": {
 			[]merge.Record{creation(recordOf(createdA, 0, ofA)), creation(recordOf(createdB, 0, ofB))},
-			[]merge.Version{createdA, createdB}, 50,
+			[]merge.Version{createdA, createdB},
+			50,
 		},
 	} {
 		for when, later := range map[string]merge.Origins{"after the meeting": 0, "before a further meeting": 1 | 2} {
