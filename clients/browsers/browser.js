@@ -70,8 +70,9 @@ export class Browser {
     this.#running = undefined;
     process.kill(-child.pid, "SIGKILL");
     await once(child, "exit");
-    // Puppeteer now moves its backups of Firefox's settings back. A start in the middle of that would fail.
-    await eventually(() => assert.deepEqual(readdirSync(this.#profile).filter((name) => name.endsWith(".puppeteer")), []));
+    // Puppeteer now restores Firefox's settings, and deletes its own. A start in the middle of that would fail.
+    const isPuppeteers = (name) => name.endsWith(".puppeteer") || name === "user.js";
+    await eventually(() => assert.deepEqual(readdirSync(this.#profile).filter(isPuppeteers), []));
   }
 
   async close() {
