@@ -103,7 +103,7 @@ test("a page of the release merges with the plugin, and its edits count once", a
 test("today's page merges with it in the same database", async () => {
   const tab = await openTab("today", network);
   const hash = createHash("sha256").update(module).digest("hex");
-  await expectIn(tab, (hash) => store.handlers.has(hash), true, hash);
+  await expectIn(tab, () => store.handlers.get("shop")?.hash, hash);
   assert.equal(await playRound(tab, network, "new page"), 2);
   await tab.close();
 });
