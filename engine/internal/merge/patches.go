@@ -13,9 +13,9 @@ import (
 //
 //   - As the history grows, compact turns the values that are no longer current into patches against one whole value,
 //     the source. After a single edit that is the old value, so a history that is collected soon has cost nothing.
-//   - If a short history is going to stay, as it does while a member is absent, rebase makes all its patches again.
-//     Each value becomes a patch against its successor, and these chains end at the versions, which the replica has
-//     anyway. The history then takes about what its edits have changed.
+//   - If a short history is going to stay, as it does while a member is absent, rebase makes each value a patch
+//     against its successor. These chains end at the versions, which the replica has anyway. The history then takes
+//     about what its edits have changed.
 //
 // The value of a current version stays whole, and shares its memory with the replica.
 
@@ -79,6 +79,8 @@ type compaction struct {
 	savedBytes int64
 	// isRebased is set from a rebase until the next change.
 	isRebased bool
+	// unrelated are the values that had too little in common for a patch at the last rebase.
+	unrelated []valuePair
 }
 
 // memory returns what the history takes beyond the large values of the key's versions.

@@ -38,51 +38,59 @@ func (s *Store) Rebase(limit int, versionsOf func(key string) []Version) {
 	s.mayNeedRebase = false
 }
 
-// link is a value from which older ones can be made: as it is stored, and whole.
+// link is a value from which older ones can be made.
 type link struct {
-	stored Value
-	whole  []byte
+	// dot is that of the record which has the value, or zero.
+	dot clock.Dot
+	// stored is the value as it is stored from now on, and former as it was before the rebase.
+	stored, former Value
+	// expanded is the whole value if a patch has needed that, and otherwise equal to stored.
+	expanded Value
 	// root is the whole value at the end of its chain, and depth counts the patches up to there.
 	root  []byte
 	depth int
 }
 
-func wholeLink(v Value) link { return link{stored: v, whole: v.Bytes, root: v.Bytes} }
-
-// linkTo returns a value as a patch against this one if that is worth it, and otherwise whole.
-func (l link) linkTo(v Value) link {
-	if v = v.whole(); !v.isLarge() {
-		return wholeLink(v)
-	}
-	if l.depth == maxChain {
-		l = wholeLink(Value{Bytes: l.root})
-	}
-	p := patch.Make(l.whole, v.Bytes, patch.XXH3)
-	if p == nil {
-		return wholeLink(v)
-	}
-	stored := &patched{source: l.stored.Bytes, prior: l.stored.patched, patch: p, size: int64(len(v.Bytes))}
-	return link{stored: Value{patched: stored}, whole: v.Bytes, root: l.root, depth: l.depth + 1}
+func wholeLink(d clock.Dot, v Value) link {
+	return link{dot: d, stored: v, former: v, expanded: v, root: v.Bytes}
 }
 
-// rebase makes all patches of a history again, from the newest record to the oldest. No value is then made from
-// an older one, or from one whose record is gone.
+// patchedLink returns the link of v, which the patch p makes from this value.
+func (l link) patchedLink(d clock.Dot, v Value, p []byte) link {
+	stored := Value{patched: &patched{source: l.stored.Bytes, prior: l.stored.patched, patch: p, size: v.size()}}
+	return link{dot: d, stored: stored, former: v, expanded: stored, root: l.root, depth: l.depth + 1}
+}
+
+// valuePair names two values by their records.
+type valuePair struct{ source, result clock.Dot }
+
+// rebasePass is one rebase of a history. An edit changes only the newest links of a chain, so a pass keeps what the one
+// before has found for the others. Comparing all values again would cost up to maxRebased times as much.
+type rebasePass struct {
+	history *history
+	// unrelatedBefore is compaction.unrelated as the last pass has left it.
+	unrelatedBefore []valuePair
+}
+
+// rebase makes each value of a history a patch against its successor, from the newest record to the oldest. No value is
+// then made from an older one, or from one whose record is gone.
 func (s *Store) rebase(h *history, versions []Version) {
 	c := h.compaction
 	if c == nil || len(h.records) == 0 {
 		return
 	}
-	before := h.memory()
+	before, pass := h.memory(), rebasePass{history: h, unrelatedBefore: c.unrelated}
+	c.unrelated = nil
 	c.source, c.isRebased = newestLargeValue(versions), true
 	// successors has a link for the records that are yet to come. One whose successor is gone gets the last link.
-	successors, last := map[clock.Dot]link{}, wholeLink(Value{Bytes: c.source})
+	successors, last := map[clock.Dot]link{}, wholeLink(clock.Dot{}, Value{Bytes: c.source})
 	for _, r := range slices.SortedFunc(slices.Values(h.records), func(a, b *Record) int { return byAge(b, a) }) {
 		next, hasSuccessor := successors[r.Dot]
 		if !hasSuccessor {
 			next = last
 		}
 		delete(successors, r.Dot)
-		if next = h.rebaseRecord(r, next, hasDot(versions, r.Dot)); next.whole == nil {
+		if next = pass.rebaseRecord(r, next, hasDot(versions, r.Dot)); !next.stored.isLarge() {
 			continue
 		}
 		last = next
@@ -98,19 +106,52 @@ func (s *Store) rebase(h *history, versions []Version) {
 
 // rebaseRecord makes a record's value from that of its successor, and its base from that. It returns the link from which
 // the parents are best made.
-func (h *history) rebaseRecord(r *Record, next link, isVersion bool) link {
+func (pass rebasePass) rebaseRecord(r *Record, next link, isVersion bool) link {
 	r.isCompacted = !isVersion
 	if r.Value.isLarge() {
 		if isVersion {
-			next = wholeLink(r.Value.whole())
+			next = wholeLink(r.Dot, r.Value.whole())
 		} else {
-			next = next.linkTo(r.Value)
+			next = pass.link(next, r.Dot, r.Value)
 		}
 		r.Value = next.stored
 	}
-	if r.Base.isLarge() && !h.hasBaseInParent(r) {
-		next = next.linkTo(r.Base)
+	if r.Base.isLarge() && !pass.history.hasBaseInParent(r) {
+		next = pass.link(next, r.Dot, r.Base)
 		r.Base = next.stored
 	}
 	return next
+}
+
+// link returns v, a value of the record d, as a patch against source if that is worth it, and otherwise whole.
+func (pass rebasePass) link(source link, d clock.Dot, v Value) link {
+	if source.depth == maxChain {
+		source = wholeLink(clock.Dot{}, Value{Bytes: source.root})
+	}
+	if v.isPatchOf(source.former) {
+		return source.patchedLink(d, v, v.patched.patch)
+	}
+	whole, pair := v.whole(), valuePair{source: source.dot, result: d}
+	if !slices.Contains(pass.unrelatedBefore, pair) {
+		if p := patch.Make(source.expanded.whole().Bytes, whole.Bytes, patch.XXH3); p != nil {
+			l := source.patchedLink(d, v, p)
+			l.expanded = whole
+			return l
+		}
+	}
+	c := pass.history.compaction
+	c.unrelated = append(c.unrelated, pair)
+	return wholeLink(d, whole)
+}
+
+// isPatchOf reports whether v is stored as a patch that applies to source.
+func (v *Value) isPatchOf(source Value) bool {
+	switch {
+	case v.patched == nil:
+		return false
+	case source.patched != nil:
+		return v.patched.prior == source.patched
+	default:
+		return isSameMemory(v.patched.source, source.Bytes)
+	}
 }
