@@ -72,6 +72,7 @@ func (b *boot) noteMeeting(h hello) {
 	}
 	if len(rec.Clocks) > 0 {
 		// The key differs for each meeting, because only the record of an earlier one tells the clusters of that apart.
+		// Each join adds to the origins, so their number does not repeat.
 		key := fmt.Sprintf("%s%s/%d", catalogue.KeyMeeting, b.shared.cfg.Actor, len(ours))
 		_, events, err := b.shared.putCatalogue(key, b.shared.codec.Encode(rec), b.shared.stamp())
 		b.shared.reportWritten(events, err)

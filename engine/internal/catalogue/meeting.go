@@ -6,8 +6,8 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// KeyMeeting begins the key of a Meeting record, which continues with the actor that wrote it. Readers do not
-// parse the rest.
+// KeyMeeting begins the key of a Meeting record, which continues with the actor that wrote it. The rest keeps that
+// actor's records apart, and marks the one of a replay.
 const KeyMeeting = "j/"
 
 // Identity says where the data of a cluster come from.

@@ -84,27 +84,3 @@ func TestNoFallbackPlanOverTheEditsOfARetiredActor(t *testing.T) {
 	_, err := fallbackPlan(&s, k)
 	require.ErrorIs(t, err, merge.ErrIncomplete)
 }
-
-// Two clusters have each created a key, and in one of them two clients have edited that, one by a partial write. Applied
-// as a creation, that write would not say that it contains its parent, which the other edit would then add again.
-func TestFallbackPlanCountsTheParentOfAnotherClustersPartialWriteOnce(t *testing.T) {
-	var s merge.Store
-	ours, theirs, partial, late := versionBy(1, 9), versionBy(2, 1), versionBy(2, 2), versionBy(2, 3)
-	ours.Value, theirs.Value, partial.Value, late.Value = number(100), number(10), number(11), number(12)
-	k := &merge.Key{
-		Name: theKey, Versions: []merge.Version{ours, partial, late}, IsRetired: func(clock.Actor) bool { return false },
-		OriginsOf: func(d clock.Dot) merge.Origins { return 1 << d.Actor.Bytes()[0] },
-		BaseOf: func(clock.Dot, func(clock.Dot) bool) (merge.Version, []clock.Dot, bool) {
-			return merge.Version{}, nil, false
-		},
-	}
-	s.KeepPlace(theKey, ours, merge.Vector{ours.Dot})
-	s.Receive(theKey, []merge.Record{
-		{Version: theirs, Base: merge.Value{Kind: merge.Absent}},
-		{Version: partial, Base: theirs.Value, Parents: []clock.Dot{theirs.Dot}, IsPartial: true},
-		{Version: late, Base: theirs.Value, Parents: []clock.Dot{theirs.Dot}, Past: merge.Vector{theirs.Dot}},
-	}, nil, k.Versions)
-	plan, err := fallbackPlan(&s, k)
-	require.NoError(t, err)
-	requireSum(t, plan, 113)
-}

@@ -146,3 +146,20 @@ func TestFallbackPlanCountsAttemptsAroundTheMeetingOnce(t *testing.T) {
 	require.NoError(t, err)
 	requireSum(t, plan, 163)
 }
+
+// Two clusters have each created a key, and in one of them two clients have edited that, one by a partial write. Applied
+// as a creation, that write would not say that it contains its parent, which the other edit would then add again.
+func TestFallbackPlanCountsTheParentOfAnotherClustersPartialWriteOnce(t *testing.T) {
+	var s merge.Store
+	ours, theirs, partial, late := counterBy(1, 9, 100), counterBy(2, 1, 10), counterBy(2, 2, 11), counterBy(2, 3, 12)
+	k := keyOfClusters(map[clock.Dot]merge.Origins{ours.Dot: 1, theirs.Dot: 2, partial.Dot: 2, late.Dot: 2}, ours, partial, late)
+	s.KeepPlace(theKey, ours, merge.Vector{ours.Dot})
+	s.Receive(theKey, []merge.Record{
+		{Version: theirs, Base: merge.Value{Kind: merge.Absent}},
+		{Version: partial, Base: theirs.Value, Parents: []clock.Dot{theirs.Dot}, IsPartial: true},
+		{Version: late, Base: theirs.Value, Parents: []clock.Dot{theirs.Dot}, Past: merge.Vector{theirs.Dot}},
+	}, nil, k.Versions)
+	plan, err := fallbackPlan(&s, k)
+	require.NoError(t, err)
+	requireSum(t, plan, 113)
+}
