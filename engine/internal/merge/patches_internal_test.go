@@ -130,6 +130,33 @@ func TestRebaseTriesEachPairOfUnrelatedValuesOnce(t *testing.T) {
 	require.Contains(t, d.patches(), clock.Dot{Counter: 1})
 }
 
+// A write that has nothing in common with its two parents arrives without its base, which a fetch brings later.
+func TestRebaseTriesAgainOnceABaseHasArrived(t *testing.T) {
+	const size = 64 << 10
+	d := newDocumentInSplit(size)
+	first := d.versions[0]
+	d.edit(first, first)
+	parents := []clock.Dot{first.Dot, d.versions[1].Dot}
+	d.write(d.randomValue(size), Record{Base: Value{Kind: Missing}, Parents: parents}, nil)
+
+	d.store.Receive(documentKey, []Record{{Version: d.versions[0], Base: first.Value, Parents: parents}}, d.versions, d.versions)
+	h := d.store.histories[documentKey]
+	d.store.rebase(h, d.versions)
+	require.Less(t, h.memory(), int64(size*3/2), "only the base stays whole")
+}
+
+// Shrink also rebases long histories, and nothing counts the memory of the pairs.
+func TestRebaseRemembersNoPairsOfALongHistory(t *testing.T) {
+	const size = 1 << 10
+	d := newDocumentInSplit(size)
+	for range 2 * maxRebased {
+		d.replace(d.versions[0], d.randomValue(size))
+	}
+	h := d.store.histories[documentKey]
+	d.store.rebase(h, d.versions)
+	require.Empty(t, h.compaction.unrelated)
+}
+
 func BenchmarkEditsOfALargeDocumentInASplit(b *testing.B) {
 	for b.Loop() {
 		d := newDocumentInSplit(1 << 20)

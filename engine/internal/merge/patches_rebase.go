@@ -38,10 +38,17 @@ func (s *Store) Rebase(limit int, versionsOf func(key string) []Version) {
 	s.mayNeedRebase = false
 }
 
+// valueName names the value or the base of a record. The zero name stands for the root of a chain.
+type valueName struct {
+	dot    clock.Dot
+	isBase bool
+}
+
+type valuePair struct{ source, result valueName }
+
 // link is a value from which older ones can be made.
 type link struct {
-	// dot is that of the record which has the value, or zero.
-	dot clock.Dot
+	name valueName
 	// stored is the value as it is stored from now on, and former as it was before the rebase.
 	stored, former Value
 	// expanded is the whole value if a patch has needed that, and otherwise equal to stored.
@@ -51,18 +58,15 @@ type link struct {
 	depth int
 }
 
-func wholeLink(d clock.Dot, v Value) link {
-	return link{dot: d, stored: v, former: v, expanded: v, root: v.Bytes}
+func wholeLink(name valueName, v Value) link {
+	return link{name: name, stored: v, former: v, expanded: v, root: v.Bytes}
 }
 
 // patchedLink returns the link of v, which the patch p makes from this value.
-func (l link) patchedLink(d clock.Dot, v Value, p []byte) link {
+func (l link) patchedLink(name valueName, v Value, p []byte) link {
 	stored := Value{patched: &patched{source: l.stored.Bytes, prior: l.stored.patched, patch: p, size: v.size()}}
-	return link{dot: d, stored: stored, former: v, expanded: stored, root: l.root, depth: l.depth + 1}
+	return link{name: name, stored: stored, former: v, expanded: stored, root: l.root, depth: l.depth + 1}
 }
-
-// valuePair names two values by their records.
-type valuePair struct{ source, result clock.Dot }
 
 // rebasePass is one rebase of a history. An edit changes only the newest links of a chain, so a pass keeps what the one
 // before has found for the others. Comparing all values again would cost up to maxRebased times as much.
@@ -83,7 +87,7 @@ func (s *Store) rebase(h *history, versions []Version) {
 	c.unrelated = nil
 	c.source, c.isRebased = newestLargeValue(versions), true
 	// successors has a link for the records that are yet to come. One whose successor is gone gets the last link.
-	successors, last := map[clock.Dot]link{}, wholeLink(clock.Dot{}, Value{Bytes: c.source})
+	successors, last := map[clock.Dot]link{}, wholeLink(valueName{}, Value{Bytes: c.source})
 	for _, r := range slices.SortedFunc(slices.Values(h.records), func(a, b *Record) int { return byAge(b, a) }) {
 		next, hasSuccessor := successors[r.Dot]
 		if !hasSuccessor {
@@ -110,38 +114,39 @@ func (pass rebasePass) rebaseRecord(r *Record, next link, isVersion bool) link {
 	r.isCompacted = !isVersion
 	if r.Value.isLarge() {
 		if isVersion {
-			next = wholeLink(r.Dot, r.Value.whole())
+			next = wholeLink(valueName{dot: r.Dot}, r.Value.whole())
 		} else {
-			next = pass.link(next, r.Dot, r.Value)
+			next = pass.link(next, valueName{dot: r.Dot}, r.Value)
 		}
 		r.Value = next.stored
 	}
 	if r.Base.isLarge() && !pass.history.hasBaseInParent(r) {
-		next = pass.link(next, r.Dot, r.Base)
+		next = pass.link(next, valueName{dot: r.Dot, isBase: true}, r.Base)
 		r.Base = next.stored
 	}
 	return next
 }
 
-// link returns v, a value of the record d, as a patch against source if that is worth it, and otherwise whole.
-func (pass rebasePass) link(source link, d clock.Dot, v Value) link {
+// link returns v as a patch against source if that is worth it, and otherwise whole.
+func (pass rebasePass) link(source link, name valueName, v Value) link {
 	if source.depth == maxChain {
-		source = wholeLink(clock.Dot{}, Value{Bytes: source.root})
+		source = wholeLink(valueName{}, Value{Bytes: source.root})
 	}
 	if v.isPatchOf(source.former) {
-		return source.patchedLink(d, v, v.patched.patch)
+		return source.patchedLink(name, v, v.patched.patch)
 	}
-	whole, pair := v.whole(), valuePair{source: source.dot, result: d}
+	whole, pair := v.whole(), valuePair{source: source.name, result: name}
 	if !slices.Contains(pass.unrelatedBefore, pair) {
 		if p := patch.Make(source.expanded.whole().Bytes, whole.Bytes, patch.XXH3); p != nil {
-			l := source.patchedLink(d, v, p)
+			l := source.patchedLink(name, v, p)
 			l.expanded = whole
 			return l
 		}
 	}
-	c := pass.history.compaction
-	c.unrelated = append(c.unrelated, pair)
-	return wholeLink(d, whole)
+	if h := pass.history; len(h.records) <= maxRebased { // a longer one is rebased only to free memory, or after an erasure
+		h.compaction.unrelated = append(h.compaction.unrelated, pair)
+	}
+	return wholeLink(name, whole)
 }
 
 // isPatchOf reports whether v is stored as a patch that applies to source.
