@@ -17,6 +17,8 @@ import { startSite } from "./site.js";
 const EDITS = Number(process.env.EDITS ?? 1000);
 const SHARED_KEYS = ["team/all/a", "team/all/b", "team/all/c"];
 const PAUSE_MS = 150;
+/** This is more than the longest pause between a store's attempts. */
+const MAX_STALL_MS = 90_000;
 /** A node accepts a token for a minute after its expiry, so a short one lasts ten seconds. */
 const TOKEN_SECONDS = { short: -50, expired: -120 };
 
@@ -150,13 +152,20 @@ async function injectFaults(counts) {
   } while (confirmed.size < EDITS);
 }
 
+/** A key's writes travel one after another, so a backlog takes long on a busy machine. Only a stall is a failure. */
 async function deliver({ user, page }) {
   const describe = () => {
     const { pending, error } = store.status();
     return pending.map(({ key, state, reason, message }) => [key, state, reason, message, error?.message].join(" "));
   };
-  await eventually(async () => assert.deepEqual(await page.evaluate(describe), []), 180_000)
-    .catch((cause) => assert.fail(`${user} has not delivered: ${cause.message}`));
+  for (let left = await page.evaluate(describe); left.length > 0;) {
+    const numBefore = left.length;
+    left = await eventually(async () => {
+      const pending = await page.evaluate(describe);
+      assert.ok(pending.length < numBefore, `${user} has stopped delivering:\n${pending.join("\n")}`);
+      return pending;
+    }, MAX_STALL_MS);
+  }
 }
 
 async function checkKey(key) {
