@@ -53,7 +53,7 @@ var (
 	errWrongPushedBase = errors.New("the base of the write is not the value that was read with its context: discard the write, and edit the key again")
 	errDelivered       = errors.New("an earlier attempt has applied the write")
 	errTableReplaced   = errors.New("the table has been replaced since the write was made")
-	errUnsynced        = fmt.Errorf("%w: this node has started without the table's data, and has not synced with a member yet: "+
+	errUnsynced        = fmt.Errorf("%w: this node has started without all of the table's data, and has not synced with a member yet: "+
 		"bring the absent members back, or forget them", kv.ErrNotReady)
 	errReceiptsFull = fmt.Errorf("%w: the device has written too many keys of the table since a write that is still undelivered: "+
 		"unblock or remove the table's oldest write", kv.ErrOverloaded)

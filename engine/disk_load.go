@@ -164,4 +164,5 @@ func (p *partition) install(l loadedPartition, s *dirtySet) {
 		p.persistTo(s)
 	}
 	p.update(func(*replica.Replica) { p.isIntact = l.damage == nil })
+	p.isJustLoaded.Store(true)
 }

@@ -116,7 +116,7 @@ func (collectionAwaited) apply(c *Core) { c.repair.syncSoon() }
 
 // noteUnsynced marks the empty partitions of a node that begins to serve although members are absent
 // and none has given it data. The keys that it then creates may have a history elsewhere. If its disk fails,
-// it marks the other partitions too, because it has probably served from memory before this start.
+// it also marks those that it has just read from there, because it has probably served from memory before this start.
 func (b *boot) noteUnsynced() {
 	hasReadyPeer := slices.ContainsFunc(b.members.sorted, func(p *peer) bool { return p.hello.Ready })
 	if hasReadyPeer || !b.members.isAnyAbsent(b.members.knownActors()) {
@@ -127,6 +127,14 @@ func (b *boot) noteUnsynced() {
 	for _, p := range b.shared.everyPartition() {
 		switch {
 		case !p.threeWay.Load():
+			// Only edits can count twice.
+		case b.shared.cfg.DiskFails && p.isJustLoaded.Load():
+			p.update(func(r *replica.Replica) {
+				r.SetOutdated()
+				// The node has had a device's write only in memory, and the others have collected its record. Without the
+				// receipt, it would apply the repetition.
+				p.isIntact = false
+			})
 		case p.isBlank():
 			p.update(func(r *replica.Replica) {
 				r.Edits().SetUnsynced(true)
@@ -135,8 +143,6 @@ func (b *boot) noteUnsynced() {
 				// earlier attempts.
 				p.isIntact = p.isIntact && wasMember
 			})
-		case b.shared.cfg.DiskFails && p.isPersistent():
-			p.update((*replica.Replica).SetOutdated)
 		}
 	}
 }

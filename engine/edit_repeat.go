@@ -238,5 +238,6 @@ func (b *boot) noteCopied() {
 				r.Edits().NoteUnknownAuthors()
 			}
 		})
+		p.isJustLoaded.Store(false)
 	}
 }

@@ -52,9 +52,11 @@ type partition struct {
 	// isWholeOnDisk is set if the batches so far have written all of the partition. Until then a backfill may write a
 	// key's object, which would not fit its patch. Guarded by mu.
 	isWholeOnDisk bool
-	// isIntact is set if the partition was read whole from the disk of a node that had been a member. If it
-	// is blank, it has then lost nothing. Guarded by mu.
+	// isIntact is set if the partition was read whole from the disk of a node that had been a member, unless
+	// that disk seems outdated. If it is blank, it has then lost nothing. Guarded by mu.
 	isIntact bool
+	// isJustLoaded is set from the time when the partition is read from disk until the node begins to serve.
+	isJustLoaded atomic.Bool
 	// isMoved is set once the keys have moved to another epoch, after which writes are refused.
 	// Guarded by mu.
 	isMoved bool
