@@ -54,7 +54,8 @@ const libraries = {
     },
   },
   "keyv": {
-    open: (url) => new Keyv(new KeyvRedis(url)).on("error", logError),
+    // Without a namespace, clear deletes the keys of all the other libraries.
+    open: (url) => new Keyv(new KeyvRedis(url), { namespace: "keyv" }).on("error", logError),
     async check(a, b, key) {
       await a.set(key, { n: 1 }, HOUR);
       assert.deepEqual(await b.getMany([key, "absent"]), [{ n: 1 }, undefined]);
