@@ -23,6 +23,8 @@ type connections struct {
 	users *access.Guard
 	began time.Time
 	open  sync.Map // net.Conn to *connection
+
+	evictor evictor
 }
 
 type connectionKey struct{}
@@ -72,6 +74,7 @@ func (all *connections) find(conn net.Conn) (*connection, bool) {
 func (all *connections) remove(c *connection) {
 	c.release()
 	c.releaseAccount()
+	c.use.isGone.Store(true)
 	all.open.Delete(c.accepted)
 	all.limit.Remove()
 	all.count.Add(-1)

@@ -5,6 +5,10 @@ package httpserver
 // which a user from the users file has logged in.
 
 import (
+	"cmp"
+	"io"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -14,11 +18,11 @@ import (
 )
 
 const (
-	// evictionSample is the number of unused connections among which the least recently used is closed.
-	evictionSample = 32
+	// searchInterval is the least time between two searches for unused connections.
+	searchInterval = 50 * time.Millisecond
 	// minUnusedTime leaves a connection time to send its request, or to receive the end of a response.
 	minUnusedTime = 100 * time.Millisecond
-	// A user keeps sparedPerUser connections for sparedTime, unless the node is at its limit. Browsers open as many.
+	// A user keeps sparedPerUser connections for sparedTime, unless the node has no other to close. Browsers open as many.
 	sparedPerUser = 6
 	sparedTime    = 5 * time.Second
 	// maxUncountedStreams is how many streams of HTTP/2 a connection in use may have that no user's limit counts. Otherwise
@@ -33,8 +37,10 @@ type use struct {
 	// numStreams counts the open streams of HTTP/2.
 	numStreams atomic.Int32
 	// last is when the connection was accepted, or such a request ended, as a result of sinceStart.
-	last                 atomic.Int64
-	isTrusted, isEvicted atomic.Bool
+	last      atomic.Int64
+	isTrusted atomic.Bool
+	// isGone is set once the connection has been evicted, or has ended by itself.
+	isGone atomic.Bool
 	// hasServed is set once such a request has ended.
 	hasServed atomic.Bool
 	// user is a hash of the name of its last end user.
@@ -43,26 +49,12 @@ type use struct {
 
 // mayBeEvicted reports whether the connection has been unused since a time, or is mostly used without a login.
 func (u *use) mayBeEvicted(unusedSince int64) bool {
-	if u.isTrusted.Load() || u.isEvicted.Load() {
+	if u.isTrusted.Load() || u.isGone.Load() {
 		return false
 	}
 	numRequests := u.numRequests.Load()
 	isUnused := numRequests == 0 && u.last.Load() <= unusedSince
 	return isUnused || u.numStreams.Load() > numRequests+maxUncountedStreams
-}
-
-// leftOpen returns a test for one search. It is mayBeEvicted, but spares a connection on which a request may be on its way:
-// its first, or the next of a user who has few. Closing that would fail a write.
-func leftOpen() func(u *use, unusedSince int64) bool {
-	numIdle := map[uint64]int{}
-	return func(u *use, unusedSince int64) bool {
-		if !u.hasServed.Load() || !u.mayBeEvicted(unusedSince) {
-			return false
-		}
-		user := u.user.Load()
-		numIdle[user]++
-		return numIdle[user] > sparedPerUser || u.mayBeEvicted(unusedSince-int64(sparedTime))
-	}
 }
 
 // sinceStart returns a monotonic time.
@@ -91,35 +83,91 @@ func (all *connections) endUse(u *use) {
 // add is gateway.Connections.Add, but closes another connection if that makes room.
 func (all *connections) add() (isWithinLimit, mayAnswer bool) {
 	isWithinLimit, mayAnswer = all.limit.Add()
-	if !all.users.HasIssuers() {
+	if !all.users.HasIssuers() || isWithinLimit && !all.limit.AreCrowded() {
 		return isWithinLimit, mayAnswer
 	}
-	if !isWithinLimit && all.evictOne((*use).mayBeEvicted) {
-		return true, true
+	sockets := all.evictor.choose(&all.open, all.sinceStart(), !isWithinLimit)
+	for _, socket := range sockets {
+		_ = socket.Close() // this waits for the goroutine that reads from it
 	}
-	if all.limit.AreCrowded() && all.evictOne(leftOpen()) {
-		all.evictOne(leftOpen()) // a second one, so that their number falls
-	}
-	return isWithinLimit, mayAnswer
+	hasMadeRoom := len(sockets) > 0
+	return isWithinLimit || hasMadeRoom, mayAnswer || hasMadeRoom
 }
 
-func (all *connections) evictOne(isCandidate func(u *use, unusedSince int64) bool) bool {
-	var oldest *connection
-	sampled, unusedSince := 0, all.sinceStart()-int64(minUnusedTime)
-	all.open.Range(func(_, value any) bool {
-		c, _ := value.(*connection)
-		if !isCandidate(c.use, unusedSince) {
-			return true
-		}
-		if oldest == nil || c.use.last.Load() < oldest.use.last.Load() {
-			oldest = c
-		}
-		sampled++
-		return sampled < evictionSample
-	})
-	if oldest == nil || oldest.use.isEvicted.Swap(true) {
-		return false
+// evictor has the connections that may be closed. One search serves many evictions, because a search for each would
+// make all new connections wait during a flood.
+type evictor struct {
+	mu sync.Mutex // guards the fields below
+	// nextSearch is a result of sinceStart.
+	nextSearch int64
+	// A request may be on its way on a spared connection: its first, or the next of a user who has few. Closing that
+	// would fail a write, so it is done only at the limit, and when none that was left open remains.
+	leftOpen, spared candidates
+}
+
+// choose returns the sockets that the caller must close for one new connection.
+func (e *evictor) choose(open *sync.Map, now int64, isAtLimit bool) []io.Closer {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if now >= e.nextSearch {
+		e.searchLocked(open, now)
 	}
-	_ = oldest.socket.Close()
-	return true
+	if !isAtLimit {
+		return e.leftOpen.take(2) // a second one, so that their number falls
+	}
+	if sockets := e.leftOpen.take(1); len(sockets) > 0 {
+		return sockets
+	}
+	return e.spared.take(1)
+}
+
+func (e *evictor) searchLocked(open *sync.Map, now int64) {
+	unusedSince := now - int64(minUnusedTime)
+	var found candidates
+	for _, value := range open.Range {
+		if c, _ := value.(*connection); c.use.mayBeEvicted(unusedSince) {
+			found = append(found, candidate{use: c.use, socket: c.socket, unusedSince: c.use.last.Load()})
+		}
+	}
+	slices.SortFunc(found, func(a, b candidate) int { return cmp.Compare(b.unusedSince, a.unusedSince) })
+
+	e.nextSearch = now + int64(searchInterval)
+	e.leftOpen, e.spared = nil, nil
+	numIdle := map[uint64]int{}
+	for _, c := range found {
+		if !c.use.hasServed.Load() {
+			e.spared = append(e.spared, c)
+			continue
+		}
+		user := c.use.user.Load()
+		numIdle[user]++
+		if numIdle[user] > sparedPerUser || c.use.mayBeEvicted(unusedSince-int64(sparedTime)) {
+			e.leftOpen = append(e.leftOpen, c)
+		} else {
+			e.spared = append(e.spared, c)
+		}
+	}
+}
+
+// candidate is a connection that was unused at the last search.
+type candidate struct {
+	use         *use
+	socket      io.Closer
+	unusedSince int64
+}
+
+// candidates are sorted so that the least recently used is the last.
+type candidates []candidate
+
+// take removes up to n of the least recently used connections that are still unused, and returns their sockets.
+func (all *candidates) take(n int) (sockets []io.Closer) {
+	for len(*all) > 0 && len(sockets) < n {
+		last := len(*all) - 1
+		c := (*all)[last]
+		*all = slices.Delete(*all, last, last+1)
+		if c.use.mayBeEvicted(c.unusedSince) && !c.use.isGone.Swap(true) {
+			sockets = append(sockets, c.socket)
+		}
+	}
+	return sockets
 }
