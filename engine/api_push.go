@@ -298,8 +298,6 @@ func (sh *sharedState) findReceiptLocked(t *table, w *replica.Write) (found rece
 	return found, false, nil
 }
 
-func (p *partition) mayLackReceiptsLocked() bool { return p.rep.Edits().IsUnsynced() && !p.isIntact }
-
 // tokenOfPush returns the partial context that names only a device's own write.
 func (sh *sharedState) tokenOfPush(t *table, w *push.Write, made pushResult) string {
 	form, own := formOwnValue, []clock.Dot{made.Dot}

@@ -290,10 +290,6 @@ func (sh *sharedState) whyUnwritable(t *table) error {
 	if err := t.checks.warnings.whyUnwritable(sh.cfg.Now()); err != nil {
 		return err
 	}
-	isUnsynced := func(p *partition) (is bool) {
-		p.view(func(*replica.Replica) { is = p.mayLackReceiptsLocked() })
-		return is
-	}
 	switch {
 	case h.Disabled && t.isThreeWay(): // any other table then keeps its siblings on purpose
 		return errHandlerDisabled
@@ -303,7 +299,7 @@ func (sh *sharedState) whyUnwritable(t *table) error {
 		return nil
 	case sh.isNewcomer():
 		return errNewcomer
-	case slices.ContainsFunc(t.parts[:], isUnsynced):
+	case slices.ContainsFunc(t.parts[:], (*partition).mayLackReceipts):
 		return errUnsynced
 	}
 	return nil

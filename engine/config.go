@@ -126,6 +126,9 @@ type Config struct {
 	Disk Disk
 	// DiskFails says that Disk currently fails writes, or lacks part of Legacy; see Engine.MoveTo.
 	DiskFails bool
+	// DiskIsOutdated says that Disk may lack writes that an earlier process had, because it was new or failing
+	// at the time. If the node then starts alone, it refuses repeated edits; see Engine.AwaitSynced.
+	DiskIsOutdated bool
 	// Storage is the default storage of tables created at this node. Default InMemory.
 	Storage kv.Storage
 	// Placement says which chunks of content tables this node holds. Only kvnode.Open can set it.

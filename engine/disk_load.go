@@ -163,6 +163,8 @@ func (p *partition) install(l loadedPartition, s *dirtySet) {
 	if p.resumeFrom(l.rep, s); l.damage != nil {
 		p.persistTo(s)
 	}
-	p.update(func(*replica.Replica) { p.isIntact = l.damage == nil })
-	p.isJustLoaded.Store(true)
+	p.update(func(*replica.Replica) {
+		p.isIntact = l.damage == nil
+		p.isJustLoaded = true
+	})
 }

@@ -114,39 +114,6 @@ type collectionAwaited struct{}
 
 func (collectionAwaited) apply(c *Core) { c.repair.syncSoon() }
 
-// noteUnsynced marks the empty partitions of a node that begins to serve although members are absent
-// and none has given it data. The keys that it then creates may have a history elsewhere. If its disk fails,
-// it also marks those that it has just read from there, because it has probably served from memory before this start.
-func (b *boot) noteUnsynced() {
-	hasReadyPeer := slices.ContainsFunc(b.members.sorted, func(p *peer) bool { return p.hello.Ready })
-	if hasReadyPeer || !b.members.isAnyAbsent(b.members.knownActors()) {
-		return
-	}
-	// An actor registers once it is ready. Otherwise the disk may be that of an interrupted first sync.
-	wasMember := slices.ContainsFunc(b.members.former, func(a clock.Actor) bool { return !b.shared.store.catalogue.entry(a).IsEmpty() })
-	for _, p := range b.shared.everyPartition() {
-		switch {
-		case !p.threeWay.Load():
-			// Only edits can count twice.
-		case b.shared.cfg.DiskFails && p.isJustLoaded.Load():
-			p.update(func(r *replica.Replica) {
-				r.SetOutdated()
-				// The node has had a device's write only in memory, and the others have collected its record. Without the
-				// receipt, it would apply the repetition.
-				p.isIntact = false
-			})
-		case p.isBlank():
-			p.update(func(r *replica.Replica) {
-				r.Edits().SetUnsynced(true)
-				// A member that restarts alone from its disk has lost nothing of a partition that was never written,
-				// and still accepts pushes. After an interrupted first sync, a blank partition may lack the receipts of
-				// earlier attempts.
-				p.isIntact = p.isIntact && wasMember
-			})
-		}
-	}
-}
-
 // The records of all keys together are bounded by Config.HistoryBytes. The step only adds up a counter
 // for each partition. Whatever looks at keys runs in the background, one reduction at a time:
 //

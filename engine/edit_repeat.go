@@ -228,16 +228,3 @@ func forgetIDs(parts []*partition, runTime time.Duration, maxBytes int64) {
 		p.update(func(r *replica.Replica) { r.Edits().ForgetIDs(runTime.Milliseconds(), before.Milliseconds(), share) })
 	}
 }
-
-// noteCopied is called when the node begins to serve. Unless it has read a partition from its disk, it has copied
-// it from the members, and with it the writes of actors that it has never heard of.
-func (b *boot) noteCopied() {
-	for _, p := range b.shared.everyPartition() {
-		p.update(func(r *replica.Replica) {
-			if !p.isIntact {
-				r.Edits().NoteUnknownAuthors()
-			}
-		})
-		p.isJustLoaded.Store(false)
-	}
-}

@@ -258,8 +258,7 @@ func (b *boot) becomeReady(how string) {
 		return
 	}
 	b.forgetFormerNames()
-	b.noteUnsynced()
-	b.noteCopied()
+	b.noteOrigins()
 	b.reportIncomplete()
 	b.ready, b.readySince = true, b.now
 	b.pulled, b.syncPlan, b.finalSync, b.coldStart = map[*partition]clock.Actor{}, syncPlan{}, finalSync{}, coldStart{}

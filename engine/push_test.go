@@ -566,13 +566,18 @@ func TestCoreThatStartedEmptyTakesNoPushBeforeItHasSynced(t *testing.T) {
 	})
 }
 
+func createEmptyTable(t *testing.T, n *enginetest.Node) {
+	t.Helper()
+	_, err := n.CreateTable(t.Context(), "empty", kv.TableOptions{Storage: kv.OnDisk})
+	require.NoError(t, err)
+	_, err = n.Activate(t.Context(), "empty", "sum")
+	require.NoError(t, err)
+}
+
 func TestCoreThatRestartsAloneFromItsDiskTakesPushes(t *testing.T) {
 	withShopOnDisks(t, kv.TableOptions{Storage: kv.OnDisk}, func(t *testing.T, c *enginetest.Cluster, s *shop, diskA, _ *enginetest.Disk) {
 		t.Helper()
-		_, err := c.Node("a").CreateTable(t.Context(), "empty", kv.TableOptions{Storage: kv.OnDisk})
-		require.NoError(t, err)
-		_, err = c.Node("a").Activate(t.Context(), "empty", "sum")
-		require.NoError(t, err)
+		createEmptyTable(t, c.Node("a"))
 		w := s.adds(get(t, c.Node("a"), "k"), 1)
 		s.delivers(c.Node("a"), w)
 		c.Crash("b")
@@ -587,79 +592,6 @@ func TestCoreThatRestartsAloneFromItsDiskTakesPushes(t *testing.T) {
 		first := s.creates("first", 1)
 		first.Table = "empty"
 		s.delivers(a, first)
-	})
-}
-
-// restartAloneAndFreeDisk cuts off the node a, and restarts it from its full disk. It refuses all writes until that has room.
-func restartAloneAndFreeDisk(t *testing.T, c *enginetest.Cluster, disk *enginetest.Disk) *enginetest.Node {
-	t.Helper()
-	isolate(c)
-	c.Crash("a")
-	a := c.Start("a", disk.Use)
-	c.Await("a serves alone", a.Ready)
-	disk.SetFull(false)
-	a.MoveTo(disk.Spare())
-	c.Pass(5 * time.Second)
-	return a
-}
-
-// The member has had the write and its receipt only in memory.
-func TestCoreThatRestartsAloneFromAFullDiskTakesNoPushBeforeItHasSynced(t *testing.T) {
-	for name, c := range map[string]struct{ table, want string }{
-		"the disk has an older version": {"carts", "11"},
-		"the disk has an empty table":   {"empty", "1"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			withShopOnDisks(t, kv.TableOptions{Storage: kv.OnDisk}, func(t *testing.T, cluster *enginetest.Cluster, s *shop, diskA, _ *enginetest.Disk) {
-				t.Helper()
-				b := cluster.Node("b")
-				_, err := b.CreateTable(t.Context(), "empty", kv.TableOptions{Storage: kv.OnDisk})
-				require.NoError(t, err)
-				_, err = b.Activate(t.Context(), "empty", "sum")
-				require.NoError(t, err)
-				cluster.Pass(2 * time.Second)
-				w := s.adds(get(t, b, "k"), 1)
-				if c.table == "empty" {
-					s.tableID = engine.TableID(b.Engine, info(t, b, "empty"))
-					w = s.creates("k", 1)
-				}
-				w.Table = c.table
-
-				diskA.SetFull(true)
-				s.pushes(b, w)
-				cluster.Pass(time.Minute)
-				a := restartAloneAndFreeDisk(t, cluster, diskA)
-				s.isPutOff(a, w, "has not synced")
-
-				heal(cluster)
-				cluster.Pass(time.Minute)
-				s.delivers(a, w)
-				entry, err := a.Get(t.Context(), c.table, "k")
-				require.NoError(t, err)
-				require.Equal(t, c.want, string(entry.Value))
-			})
-		})
-	}
-}
-
-func TestCoreThatRestartsAloneFromAFullDiskRefusesARetry(t *testing.T) {
-	withShopOnDisks(t, kv.TableOptions{Storage: kv.OnDisk}, func(t *testing.T, c *enginetest.Cluster, _ *shop, diskA, _ *enginetest.Disk) {
-		t.Helper()
-		seen := get(t, c.Node("b"), "k")
-		attempt := func(at *enginetest.Node, age time.Duration) error {
-			ctx := kv.WithCallOptions(t.Context(), kv.CallOptions{IdempotencyKey: "sale", Retry: age})
-			_, err := at.Put(ctx, "carts", []kv.KV{{Key: "k", Value: []byte("11")}}, kv.WithContext(seen.Context))
-			return err
-		}
-		diskA.SetFull(true)
-		_ = attempt(c.Node("b"), 0) // the client does not get the answer
-		c.Pass(time.Minute)
-		a := restartAloneAndFreeDisk(t, c, diskA)
-		require.ErrorContains(t, attempt(a, 2*time.Minute), "can tell whether an earlier attempt was applied")
-
-		heal(c)
-		c.Pass(time.Minute)
-		everywhere(t, c, "k", "11")
 	})
 }
 

@@ -56,7 +56,8 @@ type partition struct {
 	// that disk seems outdated. If it is blank, it has then lost nothing. Guarded by mu.
 	isIntact bool
 	// isJustLoaded is set from the time when the partition is read from disk until the node begins to serve.
-	isJustLoaded atomic.Bool
+	// Guarded by mu.
+	isJustLoaded bool
 	// isMoved is set once the keys have moved to another epoch, after which writes are refused.
 	// Guarded by mu.
 	isMoved bool

@@ -25,6 +25,8 @@ type disk struct {
 	recoveredAt time.Duration
 	// lacks is set once a write has failed, so that the contents are out of date.
 	lacks bool
+	// isMarked stands for the marker in a data directory: lacks was set when the last process ended.
+	isMarked bool
 	// isLow is set while the free space is down to the reserve, which the node keeps for changes
 	// such as dropping a table.
 	isLow bool
@@ -106,6 +108,7 @@ func (n *node) reopen() *engine.CarriedState {
 	if n.w.chance(0.5) {
 		_, _ = n.finishSave() // the node never learns the result
 	}
+	n.disk.isMarked = n.disk.lacks
 	n.disk.pending, n.disk.lacks = engine.Save{}, n.disk.isFull
 	carried, damage, err := engine.Reopen(n.disk)
 	if err != nil || damage != nil {

@@ -199,6 +199,7 @@ func (n *node) config(carried *engine.CarriedState) engine.Config {
 	}
 	if n.disk != nil {
 		cfg.Disk, cfg.DiskFails, cfg.KeepRetired = n.disk, n.disk.lacks, n.w.profile.keepRetired
+		cfg.DiskIsOutdated = n.disk.isMarked
 	}
 	return cfg
 }

@@ -139,6 +139,7 @@ func (i *incarnation) openEngine(ctx context.Context, n *Node, state *engine.Car
 		cfg.Attached = func() bool { return i.bus.Health() == nil }
 	}
 	cfg.Disk, cfg.DiskFails = n.dir.EngineDisk()
+	cfg.DiskIsOutdated = n.dir.MayLackWrites()
 	cfg.IsIncomplete = n.dir.IsIncomplete
 	cfg.Dropped = n.dir.Dropped()
 	network := &peers{NATS: i.bus, members: n.dir.MemberSaver()}

@@ -93,6 +93,8 @@ type Dir struct {
 	current, next *store
 	// isUpToDate says that current has not missed any write of the engine.
 	isUpToDate bool
+	// isMarkedOutdated says that outdatedFile exists.
+	isMarkedOutdated bool
 	// damage is what is wrong with a closed store that has not been set aside yet.
 	damage error
 	// No rebuild is tried until backoff has passed since failedAt, the time of the last failed write.
@@ -202,6 +204,7 @@ func (d *Dir) Open(ctx context.Context) (*engine.CarriedState, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%w: %w", ErrStore, err), d.Close())
 	}
+	d.loadOutdatedMark(state == nil)
 	d.openDropped()
 	if d.keepsChunks() {
 		d.cfg.Alarm(errors.New(d.keepAdvice()))
@@ -265,7 +268,7 @@ func (d *Dir) load(ctx context.Context) (*engine.CarriedState, error) {
 	// rebuild, it stays in use. That rewrites the damaged partitions in one batch, so their values must all be in memory.
 	d.current.damage = lost
 	staysInUse := lost == nil || d.checkRoomLocked() != nil && d.scratch.Load().Bytes() == 0
-	d.isUpToDate = d.acceptsWritesLocked() && staysInUse
+	d.setUpToDateLocked(d.acceptsWritesLocked() && staysInUse)
 	d.loss.err = lost
 	if lost == nil {
 		return state, nil
@@ -326,7 +329,7 @@ func (d *Dir) replaceUnreadableLocked(damage error) error {
 	if err := d.openCurrentLocked(); err != nil {
 		return err
 	}
-	d.isUpToDate = d.acceptsWritesLocked()
+	d.setUpToDateLocked(d.acceptsWritesLocked())
 	return nil
 }
 
@@ -357,7 +360,9 @@ func (d *Dir) StartEmpty(reason string) {
 		d.alarmLocked(fmt.Errorf("the store is in %s now: %s", moved, reason))
 		err = d.openCurrentLocked()
 	}
-	if d.isUpToDate = err == nil; !d.isUpToDate {
+	d.markOutdatedLocked()
+	d.setUpToDateLocked(err == nil)
+	if err != nil {
 		d.alarmLocked(err)
 		d.backOffLocked()
 	}
@@ -372,6 +377,7 @@ func (d *Dir) Watch(e *engine.Engine, noteFull func([]kv.Member)) {
 	defer tick.Stop()
 	if d.storePath != "" {
 		d.checkPresence() // it also remembers the files that a removal before the first tick would take
+		d.updateOutdatedMark(ctx, e)
 	}
 	for {
 		select {
@@ -392,6 +398,7 @@ func (d *Dir) Watch(e *engine.Engine, noteFull func([]kv.Member)) {
 		if next := d.maybeStartRebuild(); next != nil {
 			e.MoveTo(next)
 		}
+		d.updateOutdatedMark(ctx, e)
 	}
 }
 
@@ -489,7 +496,7 @@ func (d *Dir) writeFailed(s *store) {
 	if s == d.next {
 		d.abortRebuildLocked()
 	}
-	d.isUpToDate = false
+	d.setUpToDateLocked(false)
 	d.backOffLocked()
 }
 

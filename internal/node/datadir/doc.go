@@ -8,6 +8,7 @@
 //	store.whole/    a complete replacement that has not been renamed to store yet
 //	store.aside-N/  a damaged store, kept for the operator; see loss.go for its file LOST
 //	store.incomplete  keeps the node from serving alone; see incomplete.go
+//	store.outdated  says that the store may lack writes that the node has had; see outdated.go
 //	node.name       the default of the node's name
 //	cluster.secret  the secret that a node with users has made for its routes
 //	users.required  keeps the node from starting without users; see users.go

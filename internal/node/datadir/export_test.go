@@ -77,5 +77,5 @@ func (d *Dir) SkipBackoff() {
 func (d *Dir) MissWrite() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.isUpToDate = false
+	d.setUpToDateLocked(false)
 }

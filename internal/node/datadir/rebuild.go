@@ -62,7 +62,7 @@ func (d *Dir) maybeStartRebuild() *store {
 		d.backOffLocked()
 		return nil
 	}
-	d.isUpToDate = false
+	d.setUpToDateLocked(false)
 	return d.next
 }
 
@@ -95,7 +95,8 @@ func (d *Dir) finishRebuild(next *store) (err error) {
 		return errRebuildAborted
 	}
 	defer func() {
-		if d.isUpToDate = err == nil; !d.isUpToDate {
+		d.setUpToDateLocked(err == nil)
+		if err != nil {
 			d.backOffLocked()
 		}
 	}()

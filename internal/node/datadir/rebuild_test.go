@@ -103,6 +103,7 @@ func TestStoreThatRefusedAWriteIsReplacedAndDeleted(t *testing.T) {
 		_, err := n.Put(t.Context(), "t", []kvnode.KV{{Key: "later", Value: []byte("v")}})
 		return err == nil
 	}, 20*time.Second, 10*time.Millisecond)
+	awaitUnmarked(t, n)
 	left, err := filepath.Glob(filepath.Join(dirOf(n).Path(), "store*"))
 	require.NoError(t, err)
 	require.Equal(t, []string{dirOf(n).StorePath(), dirOf(n).StorePath() + ".used"}, left)

@@ -53,7 +53,7 @@ func (d *Dir) checkPresence() {
 	d.mu.Lock()
 	defer d.unlock()
 	if d.isStoreRemovedLocked() {
-		d.isUpToDate = false
+		d.setUpToDateLocked(false)
 		if !d.removal.hasLostStore {
 			d.alarmLocked(errRemoved)
 		}
