@@ -29,16 +29,18 @@ func freeAfterStart(c *enginetest.Cluster, disk *enginetest.Disk) *enginetest.No
 	return a
 }
 
-// restartsFromFullDisk are the ways in which the node a gets back to a disk that was full.
-var restartsFromFullDisk = map[string]func(*enginetest.Cluster, *enginetest.Disk) *enginetest.Node{
-	"freed after the start": freeAfterStart,
-	"freed before the start": func(c *enginetest.Cluster, disk *enginetest.Disk) *enginetest.Node {
-		disk.SetFull(false)
-		return restartCutOff(c, disk, true)
-	},
-	"freed between two starts": func(c *enginetest.Cluster, disk *enginetest.Disk) *enginetest.Node {
-		return restartCutOff(c, disk, !isSynced(freeAfterStart(c, disk)))
-	},
+// restartsFromFullDisk returns the ways in which the node a gets back to a disk that was full.
+func restartsFromFullDisk() map[string]func(*enginetest.Cluster, *enginetest.Disk) *enginetest.Node {
+	return map[string]func(*enginetest.Cluster, *enginetest.Disk) *enginetest.Node{
+		"freed after the start": freeAfterStart,
+		"freed before the start": func(c *enginetest.Cluster, disk *enginetest.Disk) *enginetest.Node {
+			disk.SetFull(false)
+			return restartCutOff(c, disk, true)
+		},
+		"freed between two starts": func(c *enginetest.Cluster, disk *enginetest.Disk) *enginetest.Node {
+			return restartCutOff(c, disk, !isSynced(freeAfterStart(c, disk)))
+		},
+	}
 }
 
 func isSynced(n *enginetest.Node) bool {
@@ -49,7 +51,7 @@ func isSynced(n *enginetest.Node) bool {
 
 // The member has had the write and its receipt only in memory.
 func TestCoreThatRestartsAloneFromAFullDiskTakesNoPushBeforeItHasSynced(t *testing.T) {
-	for name, restart := range restartsFromFullDisk {
+	for name, restart := range restartsFromFullDisk() {
 		for table, want := range map[string]string{"carts": "11", "empty": "1"} {
 			t.Run(name+"/"+table, func(t *testing.T) {
 				withShopOnDisks(t, kv.TableOptions{Storage: kv.OnDisk}, func(t *testing.T, c *enginetest.Cluster, s *shop, diskA, _ *enginetest.Disk) {
@@ -86,7 +88,7 @@ func TestCoreThatRestartsAloneFromAFullDiskTakesNoPushBeforeItHasSynced(t *testi
 }
 
 func TestCoreThatRestartsAloneFromAFullDiskRefusesARetry(t *testing.T) {
-	for name, restart := range restartsFromFullDisk {
+	for name, restart := range restartsFromFullDisk() {
 		t.Run(name, func(t *testing.T) {
 			withShopOnDisks(t, kv.TableOptions{Storage: kv.OnDisk}, func(t *testing.T, c *enginetest.Cluster, _ *shop, diskA, _ *enginetest.Disk) {
 				t.Helper()
