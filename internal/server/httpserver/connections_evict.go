@@ -22,7 +22,8 @@ const (
 	searchInterval = 50 * time.Millisecond
 	// minUnusedTime leaves a connection time to send its request, or to receive the end of a response.
 	minUnusedTime = 100 * time.Millisecond
-	// A user keeps sparedPerUser connections for sparedTime, unless the node has no other to close. Browsers open as many.
+	// New connections, and sparedPerUser of each user, are the last to be closed until they have been unused for
+	// sparedTime. Browsers open as many.
 	sparedPerUser = 6
 	sparedTime    = 5 * time.Second
 	// maxUncountedStreams is how many streams of HTTP/2 a connection in use may have that no user's limit counts. Otherwise
@@ -135,13 +136,13 @@ func (e *evictor) searchLocked(open *sync.Map, now int64) {
 	e.leftOpen, e.spared = nil, nil
 	numIdle := map[uint64]int{}
 	for _, c := range found {
-		if !c.use.hasServed.Load() {
-			e.spared = append(e.spared, c)
-			continue
+		var isOneOfMany bool
+		if c.use.hasServed.Load() {
+			user := c.use.user.Load()
+			numIdle[user]++
+			isOneOfMany = numIdle[user] > sparedPerUser
 		}
-		user := c.use.user.Load()
-		numIdle[user]++
-		if numIdle[user] > sparedPerUser || c.use.mayBeEvicted(unusedSince-int64(sparedTime)) {
+		if isOneOfMany || c.use.mayBeEvicted(unusedSince-int64(sparedTime)) {
 			e.leftOpen = append(e.leftOpen, c)
 		} else {
 			e.spared = append(e.spared, c)

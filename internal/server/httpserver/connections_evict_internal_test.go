@@ -37,7 +37,7 @@ func TestConnectionsThatWereLeftOpenAreEvictedFirst(t *testing.T) {
 	add("eve's seventh", eve, 2*time.Second)
 	add("eve's eighth", eve, 3*time.Second)
 	inUse, used, ended := add("in use", eve, time.Minute), add("used", eve, time.Minute), add("ended", eve, time.Minute)
-	add("the oldest", eve, 2*time.Minute)
+	add("the oldest", stranger, 2*time.Minute)
 
 	var e evictor
 	evict := func(times int, isAtLimit bool) (names []string) {
