@@ -69,7 +69,7 @@ func (s *Store) IsCaughtUp() bool { return s.isCaughtUp }
 // has arrived here. now is the replica's version vector, which the store keeps.
 func (s *Store) SetCaughtUp(now Vector) { s.isCaughtUp, s.caughtUpAt = true, now }
 
-// SetUnsynced says whether the replica started empty, and has not synced with any member since.
+// SetUnsynced says whether the replica may have lacked writes at its start, and has not synced with any member since.
 func (s *Store) SetUnsynced(is bool) { s.isUnsynced, s.outdated = is, nil }
 
 // SetOutdated makes a replica unsynced that has started with the writes in stored, and has probably had more. The

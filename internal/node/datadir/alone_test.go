@@ -176,6 +176,7 @@ func TestLossIsRecordedThoughThereIsNoRoomForANewStore(t *testing.T) {
 	require.NoError(t, os.WriteFile(huge, nil, 0o600))
 	require.NoError(t, os.Truncate(huge, 8<<40))
 	n := openAlone(t, dir)
+	require.FileExists(t, filepath.Join(dir, "store.outdated"))
 	require.NoError(t, os.Remove(filepath.Join(dir, "store.incomplete")))
 	putKey(t, n, "later")
 	require.NoError(t, n.Close(t.Context()))

@@ -93,7 +93,7 @@ type Dir struct {
 	current, next *store
 	// isUpToDate says that current has not missed any write of the engine.
 	isUpToDate bool
-	// isMarkedOutdated says that outdatedFile exists.
+	// isMarkedOutdated says that outdatedFile has to exist.
 	isMarkedOutdated bool
 	// damage is what is wrong with a closed store that has not been set aside yet.
 	damage error
@@ -377,9 +377,9 @@ func (d *Dir) Watch(e *engine.Engine, noteFull func([]kv.Member)) {
 	defer tick.Stop()
 	if d.storePath != "" {
 		d.checkPresence() // it also remembers the files that a removal before the first tick would take
-		d.updateOutdatedMark(ctx, e)
 	}
 	for {
+		d.updateOutdatedMark(ctx, e)
 		select {
 		case <-tick.C:
 		case <-e.Done():
@@ -398,7 +398,6 @@ func (d *Dir) Watch(e *engine.Engine, noteFull func([]kv.Member)) {
 		if next := d.maybeStartRebuild(); next != nil {
 			e.MoveTo(next)
 		}
-		d.updateOutdatedMark(ctx, e)
 	}
 }
 

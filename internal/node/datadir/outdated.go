@@ -10,9 +10,9 @@ import (
 )
 
 // A member whose store has failed serves from memory. If the operator then stops it and enlarges the disk, the
-// store looks healthy, but lacks those writes. So does the new store of a member that has lost its disk. The next
-// process has to know that if it starts alone, or it could apply a repeated edit again. So outdatedFile exists
-// from the first missed write until the node has caught up, and has written everything to its store.
+// store looks healthy, but lacks those writes. The next process has to know that if it starts alone, or it
+// could apply a repeated edit again. So outdatedFile exists from the first missed write until the node has
+// caught up, and has written everything to its store.
 const outdatedFile = "store.outdated"
 
 func (d *Dir) outdatedPath() string { return filepath.Join(d.cfg.Path, outdatedFile) }
@@ -24,12 +24,13 @@ func (d *Dir) MayLackWrites() bool {
 	return d.isMarkedOutdated
 }
 
-// loadOutdatedMark reads the mark of an earlier process. It also marks the empty store of a node with peers.
+// loadOutdatedMark reads the mark of an earlier process. It also marks a damaged store, and the empty one of a node with
+// peers, which may stop during its first sync.
 func (d *Dir) loadOutdatedMark(isEmpty bool) {
 	d.mu.Lock()
 	defer d.unlock()
 	d.isMarkedOutdated = !isAbsent(d.outdatedPath())
-	if isEmpty && d.hasPeers {
+	if d.loss.err != nil || isEmpty && d.hasPeers {
 		d.markOutdatedLocked()
 	}
 }
@@ -44,16 +45,19 @@ func (d *Dir) setUpToDateLocked(is bool) {
 
 func (d *Dir) markOutdatedLocked() {
 	if !d.isMarkedOutdated {
-		// An empty file usually fits on a full disk. If not, updateOutdatedMark tries again.
-		d.isMarkedOutdated = durable.WriteFile(d.outdatedPath(), nil) == nil
+		d.isMarkedOutdated = true
+		d.writeOutdatedMark()
 	}
 }
 
-// updateOutdatedMark removes the mark if the node catches up before the next check of the disk.
+// writeOutdatedMark writes an empty file, which usually fits on a full disk. If not, updateOutdatedMark tries again.
+func (d *Dir) writeOutdatedMark() { _ = durable.WriteFile(d.outdatedPath(), nil) }
+
+// updateOutdatedMark restores a missing file, and removes the mark if the node catches up before the next check of the disk.
 func (d *Dir) updateOutdatedMark(ctx context.Context, e *engine.Engine) {
 	d.mu.Lock()
-	if !d.isUpToDate {
-		d.markOutdatedLocked()
+	if d.isMarkedOutdated && isAbsent(d.outdatedPath()) { // the write has failed, or the directory was removed
+		d.writeOutdatedMark()
 	}
 	isRemovable := d.isMarkedOutdated && d.isUpToDate
 	d.unlock()

@@ -69,6 +69,19 @@ func TestLoneNodeRemovesTheMarkAtItsStart(t *testing.T) {
 	putKey(t, n, "k")
 }
 
+func TestMarkIsWrittenAgainIfItIsMissing(t *testing.T) {
+	t.Parallel()
+	n := withKey(t, t.TempDir())
+	setFree(t, n, 0) // so that no rebuild starts
+	dirOf(n).MissWrite()
+	mark := filepath.Join(dirOf(n).Path(), "store.outdated")
+	require.NoError(t, os.Remove(mark))
+	require.Eventually(t, func() bool {
+		_, err := os.Stat(mark)
+		return err == nil
+	}, 30*time.Second, 10*time.Millisecond)
+}
+
 func openDir(t *testing.T, cfg datadir.Config) *datadir.Dir {
 	t.Helper()
 	cfg.Logger, cfg.Alarm = slog.New(slog.DiscardHandler), func(err error) { t.Error(err) }
