@@ -19,7 +19,8 @@ func (d *sharedDocs) editAndExpire(name string, edit func(key string)) (key, las
 		require.NoError(d.t, d.put(d.ben, key, `{"n":101,"price":0}`, rest.WithTTL(ttl)))
 		edit(key)
 		if last = string(d.get(key).Value); time.Since(began) < ttl {
-			d.awaitTrash(key)
+			// Until the expiry has its entry, the trash may list an earlier delete that has lost.
+			await(d.t, func() bool { return d.awaitTrash(key)[0].User == "app:ben" }, key)
 			return key, last
 		}
 	}
