@@ -12,7 +12,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"slices"
 	"time"
 
@@ -64,6 +63,8 @@ type replay struct {
 	isRedo bool
 	// isRepeated says that the same user's earlier undos have taken back all selected edits.
 	isRepeated bool
+	// isNested is set for a replay that only serves the lead-in of another.
+	isNested bool
 
 	handler Handler
 	shape   Shape
@@ -394,75 +395,6 @@ func (r *replay) read(h *Head) (*Edit, error) {
 
 func (e *Edit) base() Value  { return Value{e.Base, e.HasBase()} }
 func (e *Edit) value() Value { return Value{e.Value, e.HasValue()} }
-
-// runLeadIn finds the value from before the first dropped edit.
-func (r *replay) runLeadIn() error {
-	start := r.start()
-	skipped := slices.IndexFunc(r.heads[start:r.first+1], r.revealsValue)
-	if skipped < 0 {
-		return r.newest.Refuse("no node knows the value before it: " + adviceToSave)
-	}
-	start += skipped
-	for i := start; ; i++ {
-		e, err := r.load(i)
-		if err != nil {
-			return err
-		}
-		if r.mayFollowGap(&e.Head) && (i == start || !e.base().isEquivalent(r.value)) {
-			return r.newest.Refuse(lacksFirst)
-		}
-		if i == start || r.hasBetterBase(e, r.heads[i-1]) {
-			r.set(e.base())
-		}
-		if i == r.first {
-			r.overlaps = nil
-			return nil
-		}
-		if err := r.applyEarlier(e); err != nil {
-			return err
-		}
-	}
-}
-
-// revealsValue reports whether a replay can begin with an edit. If Anna's entries have become too old, and Ben has
-// invented his base, none does.
-func (r *replay) revealsValue(h *Head) bool {
-	first := r.heads[r.first]
-	isTrusted := h != first && (h.User != first.User || !caller.IsEndUser(h.User))
-	return h.IsCurrent || isTrusted && !h.HasBase()
-}
-
-// hasBetterBase reports whether an edit has read all earlier ones, as they were really merged, and including those that
-// the history has lost. Otherwise two nodes may have accepted edits of one value, neither of which was late there.
-func (r *replay) hasBetterBase(e *Edit, before *Head) bool {
-	followsMerge := !before.IsCurrent && before.Actor == e.Actor
-	return e.HasBase() && e.IsCurrent && (followsMerge || !r.seen[xxh3.Hash(e.Base)])
-}
-
-// applyEarlier is apply for the lead-in. Of edits that the handler has left to a person, readers saw the newest.
-func (r *replay) applyEarlier(e *Edit) error {
-	canMerge := !e.LacksBase
-	switch isPutBack := e.Kind == Restored && !r.value.Exists; {
-	case isPutBack && r.inTrash == nil:
-		canMerge = false
-	case isPutBack:
-		// An undo of Ben's edits may put back an older value than he has deleted. An edit from another node must stay too.
-		e.Kind, e.Base = Changed, r.inTrash.Base
-		if r.k.table.RemovalsWin { // as an edit, it would lose against the delete
-			r.set(r.last)
-		}
-	}
-	if !r.losesToDelete(e) {
-		r.noteTrash(e)
-	}
-	if canMerge {
-		if err := r.apply(e); !errors.Is(err, kv.ErrConflict) {
-			return err
-		}
-	}
-	r.set(e.value())
-	return nil
-}
 
 // runRest applies the edits that stay. The first is one of them if a correction has begun there, and it has since been redone.
 func (r *replay) runRest() error {
